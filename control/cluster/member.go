@@ -257,8 +257,6 @@ func (m *Member) Connect() *node.Cluster {
 		InitialVoters:  m.Members.initialVoters(),
 		FeatureVersion: m.featureVersion,
 		HasMemberList:  func() bool { return m.Members.listOrInitial().Version > 0 },
-		Compress:       func() bool { return m.Members.List().Compress },
-		Configurable:   func() bool { return m.Members.listOrInitial().Configurable() },
 		Check:          m.failover.checkLogs,
 		Silent:         m.failover.prepareElections().Silent,
 		Count:          askCount(m.Links),

@@ -88,8 +88,6 @@ var errorTable = problem.Access(
 	problem.On(errAttributes, http.StatusBadRequest, "invalid-attributes"),
 	problem.On(errLongName, http.StatusRequestURITooLong, "path-too-long"),
 	problem.On(errParameter, http.StatusBadRequest, "invalid-parameter"),
-	problem.On(store.ErrNoSeqRange, http.StatusBadRequest, "invalid-header"),
-	problem.On(store.ErrNoCreateProducer, http.StatusBadRequest, "invalid-header"),
 	problem.On(errHeader, http.StatusBadRequest, "invalid-header"),
 	problem.On(errEmptyBody, http.StatusBadRequest, "empty-body"),
 	problem.On(errEmptyMessage, http.StatusBadRequest, "empty-body"),

@@ -29,8 +29,7 @@ func own() []error {
 		errBodySlow, errCoding, errGzip, errOrigin, errDraining, errConnections, feed.ErrTooManyWaiters,
 		errAttributes, errFollowList, errTransaction, errTrimmed, errBeyondRecord, errFrames, configured.ErrUnframed, errTooManyFrames, store.ErrSnapshotNotFound, errNeededSnapshot, errSnapshotDigest,
 		errEmptyMessage, awareness.ErrName, awareness.ErrUnknown, awareness.ErrLimit,
-		access.ErrDenied, access.ErrUnauthenticated, access.ErrThrottled, access.ErrUnverifiable, stream.ErrForkSize, store.ErrNoSeqRange,
-		store.ErrNoCreateProducer,
+		access.ErrDenied, access.ErrUnauthenticated, access.ErrThrottled, access.ErrUnverifiable, stream.ErrForkSize,
 		store.ErrTooLarge, errOffsetMismatch,
 	}
 }

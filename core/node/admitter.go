@@ -1,16 +1,13 @@
 package node
 
 import (
-	"cmp"
 	"context"
 	"slices"
 
 	"ursula/core/base/buggify"
-	"ursula/core/base/feature"
 	"ursula/core/node/replica"
 	"ursula/core/replication/forward"
 	"ursula/core/replication/group"
-	"ursula/core/store"
 	"ursula/core/stream"
 )
 
@@ -24,15 +21,9 @@ type admitter struct {
 	expiry   *expiry
 }
 
-// reserve checks that the cluster can take a command, and reserves memory for its data. The caller
+// reserve checks a command's size, and reserves memory for its data. The caller
 // releases size. Unless mayWait is set, reserve does not block.
 func (a *admitter) reserve(ctx context.Context, id uint32, c *stream.Command, mayWait bool) (size int64, err error) {
-	switch {
-	case c.CreatesWithProducer() && !a.supports(id, feature.CreateProducer):
-		return 0, cmp.Or(a.proposer.groups.CheckMemberList(), store.ErrNoCreateProducer)
-	case c.SeqSpan > 0 && !a.supports(id, feature.Index):
-		return 0, cmp.Or(a.proposer.groups.CheckMemberList(), store.ErrNoSeqRange)
-	}
 	if err := a.memory.checkSize(id, c); err != nil {
 		return 0, err
 	}
@@ -41,13 +32,6 @@ func (a *admitter) reserve(ctx context.Context, id uint32, c *stream.Command, ma
 	}
 	size, err = a.memory.await(ctx, id, c)
 	return size, replica.Unavailable(err)
-}
-
-// supports reports whether the cluster or a group has reached a feature version. This node may see
-// the upgrade of the group before that of the member list.
-func (a *admitter) supports(id uint32, featureVersion uint64) bool {
-	groups := a.proposer.groups
-	return groups.FeatureVersion() >= featureVersion || groups.At(id).FeatureVersion() >= featureVersion
 }
 
 // begin admits proposals for a group, and passes on those that need not wait: to send, which must

@@ -11,6 +11,7 @@ import (
 	"testing/synctest"
 
 	"ursula/core/base/rpc"
+	"ursula/core/node/replica"
 	"ursula/core/replication/forward"
 	"ursula/core/store"
 	"ursula/core/stream"
@@ -165,7 +166,7 @@ func TestAnAppendThatWaitsHoldsBackItsPipeline(t *testing.T) {
 		leader.Appender.BeginAppends(appends)
 		settled()
 		c.wantContent("v1/a", "a")
-		if err := <-appends[1].Reply.(appendOutcome); !errors.Is(err, store.ErrNoSeqRange) {
+		if err := <-appends[1].Reply.(appendOutcome); !errors.Is(err, replica.ErrEarlierVersion) {
 			t.Errorf("the range: %v", err)
 		}
 		settled()

@@ -1,14 +1,11 @@
 package node
 
 import (
-	"errors"
 	"fmt"
 	"slices"
 	"testing"
 	"testing/synctest"
 
-	"ursula/core/node/replica"
-	"ursula/core/replication/forward"
 	"ursula/core/stream"
 )
 
@@ -51,24 +48,6 @@ func TestEveryMemberListsDeletedStreamsWithTheirForks(t *testing.T) {
 			if info, err := p.Head(t.Context(), "v1/fork0-0"); err != nil || info.Fork.Origin() != sources[0] || info.Fork.At != 10 {
 				t.Errorf("node %s: %+v, %v", p.id, info, err)
 			}
-		}
-
-		// A member of release 0.7 answers with the visible streams, which must not pass for deleted
-		// ones.
-		for _, p := range c.peers {
-			c.calls.Serve(p.id, forward.NewServer(release07{p.Peer()}))
-		}
-		refused := 0
-		for _, p := range c.peers {
-			found, _, err := p.Buckets().Charges(t.Context(), stream.PinnedDeleted, "v1/", "", 100)
-			if errors.Is(err, replica.ErrEarlierVersion) {
-				refused++
-			} else if err != nil || len(found) != len(sources) {
-				t.Errorf("node %s among members of 0.7: %+v, %v", p.id, found, err)
-			}
-		}
-		if refused == 0 {
-			t.Error("no node has asked another")
 		}
 	})
 }

@@ -100,7 +100,7 @@ func TestAForkElsewhereIsDetached(t *testing.T) {
 		createBuckets(t, n, "aaaa")
 		mustCreate(t, n, creation("aaaa/doc", octets))
 		content := appendRecords(t, n, "aaaa/doc", octets, 10_000)[0]
-		mustCreate(t, n, forking(n, fork, "aaaa/doc", stream.CurrentTail, 0))
+		mustForkAsRelease02(t, n, fork, "aaaa/doc")
 		mustDelete(t, n, "aaaa/doc")
 		featureVersion.Store(2)
 		if err := n.Buckets().Delete(t.Context(), "aaaa"); err != nil {

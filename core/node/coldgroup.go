@@ -12,7 +12,6 @@ import (
 	"sync/atomic"
 	"time"
 
-	"ursula/core/base/feature"
 	"ursula/core/base/trace"
 	"ursula/core/cold"
 	"ursula/core/cold/heartbeat"
@@ -181,11 +180,8 @@ func (c *coldGroup) Commit(ctx context.Context, f stream.Flush) error {
 	}
 }
 
-// nextPiece is stream.Machine.NextPiece once all members support pieces.
+// nextPiece calls stream.Machine.NextPiece on the replica.
 func (c *coldGroup) nextPiece(f stream.Flush) (piece, rest stream.Flush) {
-	if max(c.g.FeatureVersion(), c.store.groups.FeatureVersion()) < feature.FlushPieces {
-		return f, stream.Flush{}
-	}
 	piece = f
 	c.g.View(func(m *stream.Machine) { piece, rest = m.NextPiece(f, c.store.flushRanges) })
 	return piece, rest

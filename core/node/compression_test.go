@@ -2,7 +2,6 @@ package node
 
 import (
 	"bytes"
-	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -49,11 +48,10 @@ func TestWhenAStandaloneNodeCompresses(t *testing.T) {
 		shared, earlier bool // the store has a manifest, and an earlier release created it
 		want            bool
 	}{
-		"its own disk":         {CompressAuto, false, false, true},
-		"a new store":          {CompressAuto, true, false, true},
-		"an earlier store":     {CompressAuto, true, true, false},
-		"an earlier store, on": {CompressOn, true, true, true},
-		"off":                  {CompressOff, false, false, false},
+		"its own disk":     {CompressOn, false, false, true},
+		"a new store":      {CompressOn, true, false, true},
+		"an earlier store": {CompressOn, true, true, true},
+		"off":              {CompressOff, false, false, false},
 	} {
 		synctest.Test(t, func(t *testing.T) {
 			o := small(t, faultfs.New(), RaftWAL)
@@ -84,41 +82,5 @@ func earlierIdentity(t *testing.T, o Options) {
 	}
 	if err != nil {
 		t.Fatal(err)
-	}
-}
-
-func TestAClusterCompressesOnlyWhatAllCanRead(t *testing.T) {
-	testtier.Large(t)
-	for name, row := range map[string]struct {
-		mode           Compression
-		featureVersion uint64
-		created        bool // created by this release
-	}{
-		"an earlier member":  {CompressOn, 1, true},
-		"an earlier cluster": {CompressAuto, 2, false},
-	} {
-		t.Run(name, func(t *testing.T) {
-			var featureVersion atomic.Uint64
-			var created atomic.Bool
-			featureVersion.Store(row.featureVersion)
-			created.Store(row.created)
-			var s shared
-			onTrio(t, func(c *trio) {
-				s = newShared(t, faultfs.New())
-				c.tune = func(o *Options) {
-					o.Objects = func() (Objects, error) { return s, nil }
-					o.Compression, o.Cluster.FeatureVersion, o.Cluster.Compress = row.mode, featureVersion.Load, created.Load
-				}
-			}, func(t *testing.T, c *trio) {
-				if compresses(t, c.peers[0].Node, s, "v1/before") {
-					t.Error("an object is compressed")
-				}
-				featureVersion.Store(2)
-				created.Store(true)
-				if !compresses(t, c.peers[0].Node, s, "v1/after") {
-					t.Error("no object is compressed after the upgrade")
-				}
-			})
-		})
 	}
 }

@@ -6,7 +6,6 @@ import (
 
 	"golang.org/x/sync/errgroup"
 
-	"ursula/core/base/feature"
 	"ursula/core/node/replica"
 	"ursula/core/stream"
 )
@@ -15,19 +14,14 @@ import (
 const digestsAtOnce = 64
 
 // restartDigests removes trimmed bytes from the digests of a replica's streams, where a trim under
-// earlier rules left them. It reports whether there were any. Below feature.Identity it cannot
-// remove them.
+// earlier rules left them. It reports whether there were any.
 func restartDigests(ctx context.Context, p *proposer, g *replica.Group) (found bool, err error) {
 	state := g.Engine.Replica().Freeze()
 	defer state.Release()
-	possible := p.groups.FeatureVersion() >= feature.Identity
 	proposals, ctx := errgroup.WithContext(ctx)
 	proposals.SetLimit(digestsAtOnce)
 	err = state.EachTrimmedDigest(func(c *stream.Command) bool {
 		found = true
-		if !possible {
-			return false
-		}
 		proposals.Go(func() error {
 			ctx, cancel := context.WithTimeout(ctx, scrubTimeout)
 			defer cancel()

@@ -2,7 +2,6 @@ package node
 
 import (
 	"context"
-	"slices"
 	"sync/atomic"
 	"testing"
 	"time"
@@ -14,9 +13,9 @@ import (
 	"ursula/core/stream"
 )
 
-// onTrimmedTrio runs a test on a cluster below feature.Identity, with an idle stream whose digest
-// has trimmed bytes. store is the disk of its object store.
-func onTrimmedTrio(t *testing.T, test func(t *testing.T, c *trio, store *faultfs.FS, upgrade func())) {
+// onTrimmedTrio runs a test on a cluster with an idle stream that was trimmed below
+// feature.Identity, so that its digest has trimmed bytes. store is the disk of its object store.
+func onTrimmedTrio(t *testing.T, test func(t *testing.T, c *trio, store *faultfs.FS)) {
 	var featureVersion atomic.Uint64
 	featureVersion.Store(feature.Identity - 1)
 	store := faultfs.New()
@@ -45,7 +44,14 @@ func onTrimmedTrio(t *testing.T, test func(t *testing.T, c *trio, store *faultfs
 				t.Fatal(err)
 			}
 		}
-		test(t, c, store, func() { featureVersion.Store(feature.Newest) })
+		state, trimmed := n.group(info.Name).Engine.Replica().Freeze(), 0
+		err = state.EachTrimmedDigest(func(*stream.Command) bool { trimmed++; return true })
+		state.Release()
+		if err != nil || trimmed != 1 {
+			t.Fatalf("the old rule has left trimmed bytes in %d digests: %v", trimmed, err)
+		}
+		featureVersion.Store(feature.Newest)
+		test(t, c, store)
 		wantEqualReplicas(t, c)
 	})
 }
@@ -83,14 +89,9 @@ func (c *trio) scrubObjects() (digests []string) {
 	return digests
 }
 
-func TestAScrubRemovesTrimmedBytesFromDigestsOrReportsThem(t *testing.T) {
-	onTrimmedTrio(t, func(t *testing.T, c *trio, store *faultfs.FS, upgrade func()) {
+func TestAScrubRemovesTrimmedBytesFromDigests(t *testing.T) {
+	onTrimmedTrio(t, func(t *testing.T, c *trio, store *faultfs.FS) {
 		reported := c.scrubObjects()
-		if objects := filesWith(t, store, ".", erased); !slices.Equal(reported, []string{"v1/trimmed"}) || len(objects) == 0 {
-			t.Errorf("before the upgrade, %q are reported, and the bytes are in %q", reported, objects)
-		}
-		upgrade()
-		reported = c.scrubObjects()
 		if left := append(c.scrubFiles(), filesWith(t, store, ".", erased)...); len(reported)+len(left) > 0 {
 			t.Errorf("%q are reported, and the bytes are in %q", reported, left)
 		}
@@ -98,11 +99,7 @@ func TestAScrubRemovesTrimmedBytesFromDigestsOrReportsThem(t *testing.T) {
 }
 
 func TestTheDailyScrubRemovesTrimmedBytesFromDigests(t *testing.T) {
-	onTrimmedTrio(t, func(t *testing.T, c *trio, _ *faultfs.FS, upgrade func()) {
-		if left := c.scrubFiles(); len(left) == 0 {
-			t.Error("the old rule has left nothing to remove")
-		}
-		upgrade()
+	onTrimmedTrio(t, func(t *testing.T, c *trio, _ *faultfs.FS) {
 		if left := c.scrubFiles(); len(left) > 0 {
 			t.Errorf("the bytes are in %q", left)
 		}

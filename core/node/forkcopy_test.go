@@ -1,6 +1,7 @@
 package node
 
 import (
+	"context"
 	"errors"
 	"fmt"
 	"slices"
@@ -10,6 +11,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"ursula/core/node/buckets"
 	"ursula/core/node/fork"
 	"ursula/core/storage/vfs/faultfs"
 	"ursula/core/store"
@@ -203,6 +205,12 @@ func TestCopiesCountTowardTheQuota(t *testing.T) {
 	})
 }
 
+// keptLeftovers deletes a bucket as release 0.2 did, without its leftovers.
+type keptLeftovers struct{}
+
+func (keptLeftovers) Exist(context.Context, string) bool  { return false }
+func (keptLeftovers) Clear(context.Context, string) error { return nil }
+
 // Forks that 0.2 created across buckets are detached when the source's bucket is deleted, or is
 // created again, whether or not they are visible and whatever their own bucket allows.
 func TestEarlierForksAreDetachedFromADeletedBucket(t *testing.T) {
@@ -220,7 +228,7 @@ func TestEarlierForksAreDetachedFromADeletedBucket(t *testing.T) {
 				mustCreate(t, n, creation("aaaa/doc", octets))
 				content := strings.Join(appendRecords(t, n, "aaaa/doc", octets, 50_000, 10), "")
 				for _, name := range []stream.Name{"docs/fork", "docs/middle", "v1/fork"} {
-					mustCreate(t, n, forking(n, name, "aaaa/doc", stream.CurrentTail, 0))
+					mustForkAsRelease02(t, n, name, "aaaa/doc")
 					mustAppend(t, n, addition(name, octets, []byte("own")))
 				}
 				mustCreate(t, n, forking(n, "docs/leaf", "docs/middle", stream.CurrentTail, 0))
@@ -228,10 +236,13 @@ func TestEarlierForksAreDetachedFromADeletedBucket(t *testing.T) {
 				mustDelete(t, n, "aaaa/doc")
 				configure(t, n, `{"max_bytes":10}`)
 				time.Sleep(5 * time.Second)
-				if !deletedEarlier {
+				deleter := n.Buckets().(buckets.Local)
+				if deletedEarlier {
+					deleter.Leftovers = keptLeftovers{}
+				} else {
 					featureVersion.Store(2)
 				}
-				if err := n.Buckets().Delete(t.Context(), "aaaa"); err != nil {
+				if err := deleter.Delete(t.Context(), "aaaa"); err != nil {
 					t.Fatal(err)
 				}
 				if u, _ := n.Buckets().Usage(t.Context(), "aaaa"); deletedEarlier != (u.Bytes == int64(len(content))) {

@@ -69,7 +69,7 @@ func TestAForkIsNotDeniedByAReplicaThatMissedItsDetachment(t *testing.T) {
 		c.move(fork, b)
 		mustCreate(t, a.Node, creation(source, jsonType))
 		appendRecords(t, a.Node, source, jsonType, 100, 100)
-		mustCreate(t, a.Node, forking(a.Node, fork, source, stream.CurrentTail, 0))
+		mustForkAsRelease02(t, a.Node, fork, source)
 		mustDelete(t, a.Node, source)
 		page, err := late.Read(t.Context(), fork, store.ReadRequest{Max: 1000})
 		if err != nil {
@@ -100,6 +100,32 @@ func onTrioOf02(t *testing.T, test func(t *testing.T, c *trio, version *atomic.U
 	onTrio(t, func(c *trio) {
 		c.tune = func(o *Options) { o.Cluster.FeatureVersion = version.Load }
 	}, func(t *testing.T, c *trio) { test(t, c, &version) })
+}
+
+// mustForkAsRelease02 creates a fork at the tail of a source in another bucket. As in release 0.2,
+// it gets no copy. The cluster must have that release's feature version.
+func mustForkAsRelease02(t *testing.T, n *Node, name, source stream.Name) {
+	t.Helper()
+	must := func(err error) {
+		t.Helper()
+		if err != nil {
+			t.Fatalf("fork %s: %v", name, err)
+		}
+	}
+	if name.Bucket() != stream.DefaultBucket {
+		must(n.Buckets().Open(t.Context(), name))
+	}
+	create := forking(n, name, source, stream.CurrentTail, 0)
+	create.Op, create.Fork.Inherits = stream.OpCreate, true
+	inherited, err := n.writer.resolver.Resolve(t.Context(), create)
+	must(err)
+	defer n.memory.Release(inherited)
+	r, err := n.proposer.Propose(t.Context(), n.groups.GroupOf(name), create)
+	must(errors.Join(err, r.Err))
+	f := r.Pending
+	retain := &stream.Command{Op: stream.OpRetain, Name: source, ID: f.SourceID, Position: f.At, Ref: f.Ref}
+	must(n.proposer.Do(t.Context(), n.groups.GroupOf(source), retain))
+	must(n.proposer.Do(t.Context(), n.groups.GroupOf(name), &stream.Command{Op: stream.OpActivate, Name: name, Ref: f.Ref}))
 }
 
 func (c *trio) get(n *Node, name stream.Name, query string) *httptest.ResponseRecorder {
@@ -148,7 +174,7 @@ func TestHistoryDoesNotDenyADetachedForkWhoseSourceWasElsewhere(t *testing.T) {
 		c.ready()
 		mustCreate(t, a.Node, creation(source, octets))
 		mustAppend(t, a.Node, addition(source, octets, filler(0, 1000)))
-		mustCreate(t, a.Node, forking(a.Node, fork, source, stream.CurrentTail, 0))
+		mustForkAsRelease02(t, a.Node, fork, source)
 		mustDelete(t, a.Node, source)
 		query := "max_bytes=10&offset=" + offset(a.Node, fork, 100).String()
 		time.Sleep(time.Second)
@@ -186,7 +212,7 @@ func TestAWriteDoesNotDenyAForkOfAForkThatWasDetached(t *testing.T) {
 				c.move(leaf, a)
 				mustCreate(t, a.Node, creation(root, contentType))
 				records := appendRecords(t, a.Node, root, contentType, 100, 100)
-				mustCreate(t, a.Node, forking(a.Node, middle, root, stream.CurrentTail, 0))
+				mustForkAsRelease02(t, a.Node, middle, root)
 				mustCreate(t, a.Node, forking(a.Node, leaf, middle, stream.CurrentTail, 0))
 				mustDelete(t, a.Node, root)
 				time.Sleep(time.Second)
@@ -243,7 +269,7 @@ func TestAResponseOutlivesADetachedAncestorWithoutALeader(t *testing.T) {
 				c.move(leaf, map[bool]*peer{true: b, false: a}[leaderless == "leaf"])
 				mustCreate(t, a.Node, creation(root, octets))
 				mustAppend(t, a.Node, addition(root, octets, filler(0, 1000)))
-				mustCreate(t, a.Node, forking(a.Node, middle, root, stream.CurrentTail, 0))
+				mustForkAsRelease02(t, a.Node, middle, root)
 				mustCreate(t, a.Node, forking(a.Node, leaf, middle, stream.CurrentTail, 0))
 				mustDelete(t, a.Node, root)
 				time.Sleep(time.Second)

@@ -103,7 +103,7 @@ func TestAForkOfLostBytesDoesNotKeepABucket(t *testing.T) {
 			mustCreate(t, n, creation("aaaa/"+name, octets))
 		}
 		appendRecords(t, n, "aaaa/damaged", octets, 50_000)
-		mustCreate(t, n, forking(n, "v1/damaged", "aaaa/damaged", stream.CurrentTail, 0))
+		mustForkAsRelease02(t, n, "v1/damaged", "aaaa/damaged")
 		time.Sleep(time.Minute)
 		for object, err := range objects.List(t.Context(), "") {
 			if err == nil && strings.HasSuffix(object.Key, ".cold") {
@@ -114,7 +114,7 @@ func TestAForkOfLostBytesDoesNotKeepABucket(t *testing.T) {
 			}
 		}
 		mustAppend(t, n, addition("aaaa/whole", octets, []byte("whole")))
-		mustCreate(t, n, forking(n, "v1/whole", "aaaa/whole", stream.CurrentTail, 0))
+		mustForkAsRelease02(t, n, "v1/whole", "aaaa/whole")
 		mustDelete(t, n, "aaaa/damaged")
 		mustDelete(t, n, "aaaa/whole")
 		featureVersion.Store(feature.Newest)

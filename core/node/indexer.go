@@ -267,7 +267,7 @@ func (x *indexer) spill(g *replica.Group) error {
 func (x *indexer) upgrade(ctx context.Context) {
 	for _, g := range x.groups.All() {
 		var has bool
-		if g.Leads() && g.FeatureVersion() < feature.Index && x.groups.FeatureVersion() >= feature.Index {
+		if g.Leads() && g.FeatureVersion() < feature.Index {
 			g.View(func(m *stream.Machine) { has = m.HasTables() })
 		}
 		if has {

@@ -19,32 +19,6 @@ func knowVersion(o *Options, version func() uint64) {
 	o.Cluster.FeatureVersion, o.Cluster.HasMemberList = version, func() bool { return version() > 0 }
 }
 
-// A cluster that was migrated from 0.1 stays at version 0 until all of its members have started.
-func TestOnlyANodeWithAMemberListRefusesAFeatureForGood(t *testing.T) {
-	var hasList atomic.Bool
-	onTrio(t, func(c *trio) {
-		c.tune = func(o *Options) {
-			o.Cluster.FeatureVersion, o.Cluster.HasMemberList = func() uint64 { return 0 }, hasList.Load
-		}
-	}, func(t *testing.T, c *trio) {
-		n := c.peers[0].Node
-		hasList.Store(true)
-		mustCreate(t, n, creation("v1/a", "text/plain"))
-		for listed, want := range map[bool][2]error{
-			true: {store.ErrNoSeqRange, store.ErrNoCreateProducer}, false: {store.ErrUnavailable, store.ErrUnavailable},
-		} {
-			hasList.Store(listed)
-			lines, first := addition("v1/a", "text/plain", []byte("a\nb\n")), creation("v1/b", "text/plain")
-			lines.Producer, lines.SeqSpan = stream.Producer{ID: "p", Seq: 1}, 1
-			first.Producer, first.Data = stream.Producer{ID: "p"}, []byte("a")
-			_, appended := n.Append(t.Context(), lines)
-			if _, created := n.Create(t.Context(), first); !errors.Is(appended, want[0]) || !errors.Is(created, want[1]) {
-				t.Errorf("with a list %v: the append gets %v, and the creation %v", listed, appended, created)
-			}
-		}
-	})
-}
-
 // The deletion of a bucket must free a deleted source from a fork of 0.2, or fail.
 func TestABucketIsNotDeletedInPartWithoutAMemberList(t *testing.T) {
 	for _, known := range []uint64{feature.Newest, 0} {
@@ -59,7 +33,7 @@ func TestABucketIsNotDeletedInPartWithoutAMemberList(t *testing.T) {
 				const source, fork = "aaaa/doc", "v1/fork"
 				mustCreate(t, a.Node, creation(source, octets))
 				mustAppend(t, a.Node, addition(source, octets, filler(0, 1000)))
-				mustCreate(t, a.Node, forking(a.Node, fork, source, stream.CurrentTail, 0))
+				mustForkAsRelease02(t, a.Node, fork, source)
 				version.Store(feature.Newest)
 				for group := range uint32(4) { // upgrades each group
 					mustCreate(t, a.Node, creation(inGroup(a.Node, group, "other"), octets))
@@ -118,8 +92,7 @@ func TestALeaderWithoutAMemberListAppliesNoOldRules(t *testing.T) {
 	})
 }
 
-// With version 0, subscriptions would drop fields of their links, and readers of the heartbeat
-// would ignore the settings of buckets.
+// With too low a version, readers of the heartbeat would misread the store.
 func TestWithoutAMemberListOnlyAGroupProvesTheFeatureVersion(t *testing.T) {
 	for _, reached := range []uint64{feature.Workers, feature.Newest} {
 		t.Run(fmt.Sprint("version ", reached), func(t *testing.T) {
@@ -141,9 +114,9 @@ func TestWithoutAMemberListOnlyAGroupProvesTheFeatureVersion(t *testing.T) {
 				if h, _ := heartbeatIn(t, s); h.FeatureVersion != reached {
 					t.Errorf("the heartbeat has version %d", h.FeatureVersion)
 				}
-				got, err := n.Metadata().KnownFeatureVersion("sub/s")
+				got, err := n.groups.KnownFeatureVersion(0)
 				if got != reached || errors.Is(err, store.ErrUnavailable) != (reached < feature.Newest) {
-					t.Errorf("subscriptions get version %d: %v", got, err)
+					t.Errorf("the known version is %d: %v", got, err)
 				}
 			})
 		})

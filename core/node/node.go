@@ -213,7 +213,7 @@ func (n *Node) wire(id datadir.NodeIdentity) error {
 	}
 	n.groups = replica.NewSet(set)
 	n.journal = &journals{groups: n.groups, self: id.NodeID, files: o.FS, dir: o.Dir, watermarks: o.Room, pacer: o.Pacer, loads: make([]atomic.Int64, o.Shards)}
-	limit := &streamLimit{fixed: int64(o.MaxStreams), groups: n.groups}
+	limit := &streamLimit{fixed: int64(o.MaxStreams)}
 	if o.StreamsFollowDisk && o.Engine.Durable() {
 		limit.space = n.indexUse
 	}
@@ -305,11 +305,8 @@ func (n *Node) wireBuckets() {
 	policy := buckets.PolicyOptions{Groups: n.groups, Service: n.Buckets}
 	local := buckets.Local{Groups: n.groups}
 	if c := o.Cluster; c != nil {
-		policy.Changes, policy.Edge, policy.Peers, policy.Count = n.ClusterMetadata(namespace.ChangedKey), c.Buckets != nil, c.Peers, c.Count
-		local.Configurable, n.buckets = c.Configurable, c.Buckets
-		if n.directory != nil {
-			policy.Recorded = n.directory.FeatureVersion
-		}
+		policy.Changes, policy.Peers, policy.Count = n.ClusterMetadata(namespace.ChangedKey), c.Peers, c.Count
+		n.buckets = c.Buckets
 	}
 	n.policy = buckets.NewPolicy(policy)
 	if n.buckets == nil {

@@ -10,9 +10,9 @@ import (
 	"ursula/core/stream"
 )
 
-// The second flush is the group's first command after the cluster's upgrade, so it has to raise the
+// The flush is the group's first command after the cluster's upgrade, so it has to raise the
 // group's version itself.
-func TestPiecesWaitForAllMembers(t *testing.T) {
+func TestAFlushInPiecesRaisesAnOldGroup(t *testing.T) {
 	var common atomic.Uint64
 	known := func(c *trio) {
 		c.tune = func(o *Options) { o.Cluster.FeatureVersion, o.FlushRanges = common.Load, 2 }
@@ -33,9 +33,6 @@ func TestPiecesWaitForAllMembers(t *testing.T) {
 				t.Fatal(err)
 			}
 			return g.Applied() - before
-		}
-		if n := entriesOfAFlush(); n > 2 { // a sweep may follow at once
-			t.Errorf("%d entries before the upgrade", n)
 		}
 		common.Store(feature.FlushPieces)
 		if n := entriesOfAFlush(); n < 4 {

@@ -182,7 +182,7 @@ func (p *proposer) admitAsLeader(ctx context.Context, g *replica.Group, c *strea
 	if err := prefetch(g, c.Name, mayWait); err != nil {
 		return nil, err
 	}
-	c.Confirm = false // earlier releases forward it by their own limit
+	c.Confirm = false // the leader decides, whatever a forwarded command says
 	if refused, err = p.policy.Admit(ctx, g, c, mayWait); c.Confirm && !mayWait {
 		return nil, forward.ErrWaits
 	}

@@ -10,7 +10,6 @@ import (
 	"time"
 
 	"ursula/core/node/buckets"
-	"ursula/core/node/replica"
 	"ursula/core/store"
 	"ursula/core/store/namespace"
 	"ursula/core/stream"
@@ -143,7 +142,7 @@ func TestExpiryAndRetentionSettingsHoldInEachBucket(t *testing.T) {
 	})
 }
 
-func TestTheBuiltInBucketTakesSettingsOnceAllMembersHonourThem(t *testing.T) {
+func TestTheBuiltInBucketCountsStreamsFromBeforeItsGroupsUpgrade(t *testing.T) {
 	var featureVersion atomic.Uint64
 	featureVersion.Store(1)
 	tune := func(c *trio) { c.tune = func(o *Options) { o.Cluster.FeatureVersion = featureVersion.Load } }
@@ -151,18 +150,8 @@ func TestTheBuiltInBucketTakesSettingsOnceAllMembersHonourThem(t *testing.T) {
 		_, follow := c.leads("v1/a")
 		n := follow[0].Node
 		mustCreate(t, n, creation("v1/old", octets))
-		use := func() []error {
-			_, configured := n.Buckets().Configure(t.Context(), stream.DefaultBucket, []byte(`{"ttl_seconds":60}`))
-			_, counted := n.Buckets().Usage(t.Context(), stream.DefaultBucket)
-			return []error{configured, counted}
-		}
-		for _, err := range use() {
-			if !errors.Is(err, replica.ErrEarlierVersion) {
-				t.Errorf("during the upgrade: %v", err)
-			}
-		}
 		featureVersion.Store(2)
-		if err := errors.Join(use()...); err != nil {
+		if _, err := n.Buckets().Configure(t.Context(), stream.DefaultBucket, []byte(`{"ttl_seconds":60}`)); err != nil {
 			t.Fatal(err)
 		}
 		time.Sleep(time.Second)

@@ -53,7 +53,7 @@ func TestAVisibleForkKeepsItsSourceUntilItsCopyIsStored(t *testing.T) {
 				createBuckets(t, n, "aaaa")
 				mustCreate(t, n, creation("aaaa/doc", octets))
 				appendRecords(t, n, "aaaa/doc", octets, 100)
-				mustCreate(t, n, forking(n, name, "aaaa/doc", stream.CurrentTail, 0))
+				mustForkAsRelease02(t, n, name, "aaaa/doc")
 				mustDelete(t, n, "aaaa/doc")
 				version.Store(2)
 				time.Sleep(6 * time.Minute)

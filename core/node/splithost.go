@@ -116,7 +116,7 @@ func (h splitHost) countForSplit(ctx context.Context, g *replica.Group, child ui
 // preparedWait limits the wait for a voter's answer to forward.Prepared.
 const preparedWait = time.Second
 
-// OthersPreparing implements routing.Host. A voter that is down, or of release 0.7 or earlier, does
+// OthersPreparing implements routing.Host. A voter that is down does
 // not answer.
 func (h splitHost) OthersPreparing(ctx context.Context, parent uint32) bool {
 	g := h.groups.Get(parent)

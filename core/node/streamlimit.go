@@ -5,9 +5,7 @@ import (
 	"sync/atomic"
 	"time"
 
-	"ursula/core/base/feature"
 	"ursula/core/cold/manifest"
-	"ursula/core/node/replica"
 )
 
 const (
@@ -24,9 +22,8 @@ const (
 // streamLimit decides how many streams a node may have. Its methods may be called concurrently, and
 // do not block.
 type streamLimit struct {
-	fixed  int64 // Options.MaxStreams; 0: no limit
-	groups *replica.Set
-	space  func() indexUse // nil unless the limit rises above fixed as far as the disk allows
+	fixed int64           // Options.MaxStreams; 0: no limit
+	space func() indexUse // nil unless the limit rises above fixed as far as the disk allows
 
 	computed atomic.Pointer[computedLimit]
 }
@@ -57,15 +54,9 @@ func (u indexUse) capacity() int64 {
 	return int64(indexShare * float64(u.bytes+u.free) / (1 + rewrite) / each)
 }
 
-// current returns the limit, or 0 if there is none. Below feature.LargeGroups, further streams
-// would multiply the groups, and members of earlier releases would refuse them.
-//
-// A node without a member list assumes the higher limit. Above the lower one, it would remove
-// expired streams without their grace period. It creates no stream in a group of an earlier
-// version.
+// current returns the limit, or 0 if there is none.
 func (l *streamLimit) current() int64 {
-	outdated := l.groups.CheckMemberList() == nil && l.groups.FeatureVersion() < feature.LargeGroups
-	if l.fixed == 0 || l.space == nil || outdated {
+	if l.fixed == 0 || l.space == nil {
 		return l.fixed
 	}
 	last := l.computed.Load()

@@ -7,9 +7,7 @@ import (
 	"testing/synctest"
 	"time"
 
-	"ursula/core/base/feature"
 	"ursula/core/cold/manifest"
-	"ursula/core/node/replica"
 	"ursula/core/storage/vfs/faultfs"
 	"ursula/core/stream"
 	"ursula/integration/lib/testtier"
@@ -68,33 +66,12 @@ func TestOnlyAGroupThatFillsItsCheckpointRefusesCreations(t *testing.T) {
 	})
 }
 
-func TestTheLimitFollowsTheDiskFromFeatureVersion7(t *testing.T) {
-	for _, c := range []struct {
-		version    uint64
-		free, want int64
-	}{
-		{feature.Workers, 1 << 20, 100},
-		{feature.LargeGroups, 1 << 20, 6144},
-		{feature.LargeGroups, 1 << 10, 100},
-		{feature.LargeGroups, -1 << 20, 100},
-	} {
-		groups := replica.NewSet(replica.Options{FeatureVersion: func() uint64 { return c.version }})
-		l := &streamLimit{fixed: 100, groups: groups, space: func() indexUse { return indexUse{free: 2 * c.free} }}
+func TestTheLimitFollowsTheDisk(t *testing.T) {
+	for _, c := range []struct{ free, want int64 }{{1 << 20, 6144}, {1 << 10, 100}, {-1 << 20, 100}} {
+		l := &streamLimit{fixed: 100, space: func() indexUse { return indexUse{free: 2 * c.free} }}
 		if got := l.current(); got != c.want || l.exceededBy(c.want) || !l.exceededBy(c.want+1) {
 			t.Errorf("%+v: the limit is %d", c, got)
 		}
-	}
-}
-
-// Above its limit, a node would remove expired streams without their grace period.
-func TestTheLimitFollowsTheDiskWithoutAMemberList(t *testing.T) {
-	groups := replica.NewSet(replica.Options{
-		FeatureVersion: func() uint64 { return 0 },
-		HasMemberList:  func() bool { return false },
-	})
-	l := &streamLimit{fixed: 100, groups: groups, space: func() indexUse { return indexUse{free: 2 << 20} }}
-	if l.exceededBy(6144) || !l.exceededBy(6145) {
-		t.Errorf("the limit is %d", l.current())
 	}
 }
 

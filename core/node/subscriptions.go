@@ -13,7 +13,6 @@ import (
 
 	"golang.org/x/sync/errgroup"
 
-	"ursula/core/base/feature"
 	"ursula/core/node/buckets"
 	"ursula/core/node/replica"
 	"ursula/core/replication/forward"
@@ -73,14 +72,6 @@ func commonPrefix(keys []string) string {
 		}
 	}
 	return prefix
-}
-
-// FeatureVersion implements subscription.Metadata.
-func (r subscriptionMetadata) FeatureVersion() uint64 { return r.groups.FeatureVersion() }
-
-// KnownFeatureVersion implements subscription.Metadata.
-func (r subscriptionMetadata) KnownFeatureVersion(home string) (uint64, error) {
-	return r.groups.KnownFeatureVersion(r.groups.CurrentHome(home))
 }
 
 // List implements subscription.Metadata.
@@ -210,9 +201,6 @@ const sweepTimeout = 5 * time.Second
 
 // sweepSubscriptions erases the subscriptions of a deleted bucket.
 func (n *Node) sweepSubscriptions(ctx context.Context, b namespace.Bucket) {
-	if n.groups.FeatureVersion() < feature.Applications {
-		return
-	}
 	ctx, cancel := context.WithTimeout(ctx, sweepTimeout)
 	defer cancel()
 	if err := subscription.Sweep(ctx, n.Metadata(), b.Name, b.Created); err != nil {
@@ -273,8 +261,7 @@ func (s subscriptionStreams) Tails(ctx context.Context, names []stream.Name) ([]
 	return infos, nil
 }
 
-// settle fills in the infos that a group has left open. A member of release 0.7 or earlier leaves
-// all open.
+// settle fills in the infos that a group has left open.
 func (s subscriptionStreams) settle(ctx context.Context, unsettled []bool, names []stream.Name, infos []stream.Info) error {
 	all, ctx := errgroup.WithContext(ctx)
 	all.SetLimit(maxNamed)

@@ -12,20 +12,10 @@ import (
 	"time"
 
 	"ursula/core/node/replica"
-	"ursula/core/replication/forward"
 	"ursula/core/stream"
 	"ursula/core/subscription"
 	"ursula/core/subscription/wake"
 )
-
-// release07 answers lists as release 0.7 does, which ignores the fields that it does not know.
-type release07 struct{ forward.Node }
-
-func (n release07) ListHere(ctx context.Context, l *forward.List) (forward.Listed, error) {
-	listed, err := n.Node.ListHere(ctx, &forward.List{Group: l.Group, Prefix: l.Prefix, First: l.First, Limit: l.Limit, Metadata: l.Metadata, Home: l.Home})
-	listed.Stamp = 0
-	return listed, err
-}
 
 // Time is virtual, and passes only while messages travel, so it counts the round trips.
 func TestSubscriptionsAskForManyStreamsAtOnce(t *testing.T) {
@@ -49,32 +39,27 @@ func TestSubscriptionsAskForManyStreamsAtOnce(t *testing.T) {
 		if err := c.peers[0].Metadata().Commit(t.Context(), home, batch); err != nil {
 			t.Fatal(err)
 		}
-		for _, release := range []string{"this", "0.7"} {
-			for _, p := range c.peers {
-				began := time.Now()
-				infos, err := p.Streams().Tails(t.Context(), names)
-				if err != nil {
-					t.Fatal(err)
-				}
-				values, err := p.Metadata().GetAll(t.Context(), home, keys)
-				if err != nil {
-					t.Fatal(err)
-				}
-				if trips := time.Since(began) / roundTrip; trips > 12 {
-					t.Errorf("node %s takes %d round trips to members of release %s", p.id, trips, release)
-				}
-				for i, info := range infos {
-					want := stream.Info{}
-					if i%20 == 0 {
-						want = stream.Info{Name: names[i], Tail: uint64(i + 1)}
-					}
-					if info.Name != want.Name || info.Tail != want.Tail || (info.Touched == 0) != (want.Tail == 0) || len(values[i]) != int(want.Tail) {
-						t.Fatalf("node %s, release %s, stream %d: %+v, and an entry of %d bytes", p.id, release, i, info, len(values[i]))
-					}
-				}
+		for _, p := range c.peers {
+			began := time.Now()
+			infos, err := p.Streams().Tails(t.Context(), names)
+			if err != nil {
+				t.Fatal(err)
 			}
-			for _, p := range c.peers {
-				c.calls.Serve(p.id, forward.NewServer(release07{p.Peer()}))
+			values, err := p.Metadata().GetAll(t.Context(), home, keys)
+			if err != nil {
+				t.Fatal(err)
+			}
+			if trips := time.Since(began) / roundTrip; trips > 12 {
+				t.Errorf("node %s takes %d round trips", p.id, trips)
+			}
+			for i, info := range infos {
+				want := stream.Info{}
+				if i%20 == 0 {
+					want = stream.Info{Name: names[i], Tail: uint64(i + 1)}
+				}
+				if info.Name != want.Name || info.Tail != want.Tail || (info.Touched == 0) != (want.Tail == 0) || len(values[i]) != int(want.Tail) {
+					t.Fatalf("node %s, release %s, stream %d: %+v, and an entry of %d bytes", p.id, release, i, info, len(values[i]))
+				}
 			}
 		}
 	})
@@ -149,17 +134,6 @@ func TestListingsResumeAtTheirStamps(t *testing.T) {
 		c.split(c.split(1, true), false)
 		want(append(before, create("c")...))
 		want(nil)
-
-		for _, p := range c.peers {
-			c.calls.Serve(p.id, forward.NewServer(release07{p.Peer()}))
-		}
-		paths := create("d")
-		for _, p := range c.peers {
-			got, _, err := listPaths(t.Context(), p.Node, "v1/d", stamps)
-			if err != nil || !slices.Equal(got, paths) {
-				t.Errorf("node %s lists %v among members of 0.7: %v", p.id, got, err)
-			}
-		}
 	})
 }
 

@@ -8,17 +8,15 @@ import (
 	"ursula/core/base/feature"
 	"ursula/core/node/replica"
 	"ursula/core/store"
-	"ursula/core/store/namespace"
 	"ursula/core/stream"
 )
 
 // While some member runs an earlier version, groups go on by its rules, and refuse what it does not
 // know. They follow the newest rules with the first command after that.
 func TestAGroupIsUpgradedOnceAllMembersAre(t *testing.T) {
-	var upgraded atomic.Bool
 	var common atomic.Uint64
 	known := func(c *trio) {
-		c.tune = func(o *Options) { o.Cluster.FeatureVersion, o.Cluster.Configurable = common.Load, upgraded.Load }
+		c.tune = func(o *Options) { o.Cluster.FeatureVersion = common.Load }
 	}
 	onTrio(t, known, func(t *testing.T, c *trio) {
 		leader, follow := c.leads("v1/a")
@@ -38,11 +36,6 @@ func TestAGroupIsUpgradedOnceAllMembersAre(t *testing.T) {
 				t.Errorf("node %s, asked for a stream in a bucket that some members do not know: %v", p.id, err)
 			}
 		}
-		limited := func() error { return leader.Buckets().Create(t.Context(), "docs", namespace.Settings{MaxStreams: 1}) }
-		if err := limited(); !errors.Is(err, replica.ErrEarlierVersion) {
-			t.Errorf("settings of a bucket that some members would drop: %v", err)
-		}
-		upgraded.Store(true)
 		for want := uint64(1); want <= feature.Newest+1; want++ {
 			// The members may be newer than the edge.
 			common.Store(want)
@@ -53,9 +46,6 @@ func TestAGroupIsUpgradedOnceAllMembersAre(t *testing.T) {
 		}
 		if err := unknown(leader.Node); err != nil {
 			t.Errorf("after the upgrade: %v", err)
-		}
-		if err := limited(); err != nil {
-			t.Errorf("a bucket with settings after the upgrade: %v", err)
 		}
 	})
 }

@@ -19,11 +19,6 @@ var (
 	ErrUnavailable = errors.New("temporarily unavailable")
 	// ErrTooManyRequests means that this client should slow down.
 	ErrTooManyRequests = errors.New("too many requests")
-	// ErrNoSeqRange refuses a range of sequence numbers during an upgrade, as the older members do.
-	ErrNoSeqRange = errors.New("some members of the cluster do not support Producer-Seq-Range yet")
-	// ErrNoCreateProducer refuses a creation with a producer during an upgrade, as the older
-	// members do.
-	ErrNoCreateProducer = errors.New("some members of the cluster do not support producer headers on a PUT yet: create the stream, then append")
 	// ErrFoldLost means that a read has failed on a fold that the stream's history can replace.
 	// Repeated, it gets the history. The error wraps ErrUnavailable.
 	ErrFoldLost = Unavailable("the stream's fold is damaged; repeat the request to get its history")

@@ -8,7 +8,6 @@ import (
 
 	"golang.org/x/sync/errgroup"
 
-	"ursula/core/base/feature"
 	"ursula/core/stream"
 	"ursula/core/subscription/keys"
 	"ursula/core/subscription/state"
@@ -30,11 +29,8 @@ type buckets struct {
 // bucketCreated returns the creation time of a bucket, or 0 for the built-in one. Errors wrap
 // stream.ErrNoBucket.
 func (b *buckets) bucketCreated(ctx context.Context, bucket string) (int64, error) {
-	switch {
-	case bucket == stream.DefaultBucket:
+	if bucket == stream.DefaultBucket {
 		return 0, nil
-	case b.metadata.FeatureVersion() < feature.Applications:
-		return 0, wrap("read bucket", errors.New("not all members support subscriptions in buckets"))
 	}
 	return b.metadata.BucketCreated(ctx, bucket)
 }

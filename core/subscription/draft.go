@@ -22,10 +22,6 @@ type draft struct {
 	allowance *allowance
 
 	unconfirmed bool // the record is from this node's replica, and may be stale
-
-	// unknownVersion is not nil if the draft's feature version may be too low. The draft must then
-	// not be committed, because it would drop the fields of links that later versions have added.
-	unknownVersion error
 }
 
 // read loads the links in the set and their tails, and returns the links.

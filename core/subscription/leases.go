@@ -84,7 +84,7 @@ func (l leases) claim(ctx context.Context, d *draft, worker string, terms Terms)
 	if err := expect(d.Head, wake.PullWake); err != nil {
 		return Claim{}, err
 	}
-	if terms.WakeID != "" && d.Extended() {
+	if terms.WakeID != "" {
 		return l.reissue(ctx, d.Head, worker, terms.WakeID)
 	}
 	wakeID := newWakeID()
@@ -113,12 +113,13 @@ func (l leases) claim(ctx context.Context, d *draft, worker string, terms Terms)
 		return Claim{}, err
 	}
 	head := d.Head
-	claim := Claim{WakeID: head.WakeID, Generation: head.Generation, LeaseTTL: head.LeaseTTL()}
-	if head.Extended() {
-		claim.Streams, claim.Extensions = presentExtended(views, l.options.now()), []string{Extension}
-		claim.Expired = presentLosses(d)
-	} else {
-		claim.Streams = present(views)
+	claim := Claim{
+		WakeID:     head.WakeID,
+		Generation: head.Generation,
+		LeaseTTL:   head.LeaseTTL(),
+		Streams:    presentExtended(views, l.options.now()),
+		Extensions: []string{Extension},
+		Expired:    presentLosses(d),
 	}
 	claim.Token, err = l.buckets.issue(ctx, ring, head)
 	return claim, err

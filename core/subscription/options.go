@@ -79,10 +79,6 @@ const retryDelay = time.Second
 // have been trimmed. It is also the interval of Manager.patrol.
 const patrol = time.Minute
 
-// versionPoll is the interval at which the scheduler checks the feature version, until that is
-// state.MarksVersion.
-const versionPoll = time.Second
-
 // A subscription renews its bookmark after so many reports of changed streams, but not more often
 // than each bookmarkPause. That bounds what the next driver has to list.
 const (
@@ -141,13 +137,6 @@ type Metadata interface {
 	// Term is the term in which this node leads home's group, 0 when it does not. No two nodes lead
 	// in one term. It does not wait.
 	Term(home string) uint64
-
-	// FeatureVersion is the feature version that all members support. It does not wait.
-	FeatureVersion() uint64
-
-	// KnownFeatureVersion is FeatureVersion for a change of home's entries. A retryable error means
-	// that this node does not know the version yet, and that the result may be too low.
-	KnownFeatureVersion(home string) (uint64, error)
 
 	// ListAll is List for every group that this node leads.
 	ListAll(ctx context.Context, prefix string, visit Visit) error

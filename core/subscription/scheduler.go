@@ -142,17 +142,10 @@ func newScheduler(st *store, tasks *sync.WaitGroup) *scheduler {
 }
 
 func (s *scheduler) run() {
-	version := time.NewTicker(versionPoll)
-	defer version.Stop()
 	orphans := time.NewTicker(orphanPoll)
 	defer orphans.Stop()
 	for {
 		select {
-		case <-version.C:
-			if s.metadata.FeatureVersion() >= state.MarksVersion {
-				version.Stop()
-				s.resumeFull()
-			}
 		case <-orphans.C:
 			s.findOrphans()
 			s.renewBookmarks()
@@ -170,22 +163,9 @@ func (s *scheduler) run() {
 	}
 }
 
-// resumeFull reconciles the subscriptions whose streams may wait for room, because marks can now
-// replace links.
-func (s *scheduler) resumeFull() {
-	for _, e := range s.entries {
-		if e.busy || !e.backlog.Empty() {
-			s.enqueue(e)
-		}
-	}
-}
-
 // renewBookmarks begins a listing of the subscriptions whose streams have changed much since the
 // last one.
 func (s *scheduler) renewBookmarks() {
-	if s.metadata.FeatureVersion() < state.BookmarkVersion {
-		return
-	}
 	for _, e := range s.entries {
 		if e.reported >= bookmarkReports && time.Since(e.listedAt) >= bookmarkPause && !e.backlog.NoBookmark && !e.stalled {
 			e.reported, e.listedAt = 0, time.Now()

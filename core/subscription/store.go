@@ -71,9 +71,8 @@ func (st *store) readRecord(ctx context.Context, id string, a *allowance) (*draf
 }
 
 func (st *store) newDraft(head wake.Subscription, version uint64, a *allowance) *draft {
-	featureVersion, err := st.metadata.KnownFeatureVersion(Home(head.ID))
-	d := &draft{store: st, allowance: a, unknownVersion: err}
-	node := state.Node{FeatureVersion: featureVersion, MaxLinks: st.options.Limits.Links, Memory: d, Streams: st.streams}
+	d := &draft{store: st, allowance: a}
+	node := state.Node{MaxLinks: st.options.Limits.Links, Memory: d, Streams: st.streams}
 	d.Machine = state.New(head, version, node)
 	return d
 }
@@ -135,9 +134,6 @@ func (st *store) update(ctx context.Context, id string, stage func(*draft) error
 }
 
 func (st *store) commit(ctx context.Context, d *draft) error {
-	if d.unknownVersion != nil {
-		return wrap("commit", d.unknownVersion)
-	}
 	batch, err := d.Batch()
 	if err != nil {
 		return wrap("encode", err)

@@ -77,7 +77,7 @@ const (
 // ColdCompress says whether new cold objects are compressed.
 type ColdCompress string
 
-// The choices for cold objects; see node.Compression.
+// The choices for cold objects. ColdCompressAuto means ColdCompressOn.
 const (
 	ColdCompressAuto ColdCompress = "auto"
 	ColdCompressOn   ColdCompress = "on"

@@ -143,7 +143,7 @@ func groups() []group {
 				func(c *Config) value { return durationOf(&c.Backups.Interval) }},
 			{"backup-keep", "number of scheduled backups to keep, from 1 to 1000 and the same on all nodes; needs backup-interval",
 				func(c *Config) value { return intOf(&c.Backups.Keep) }},
-			{"cold-compress", "compress new cold objects with zstd: on, off, or auto (on, unless the cluster or its store predates compression)",
+			{"cold-compress", "compress new cold objects with zstd: on, off, or auto (the same as on)",
 				func(c *Config) value {
 					return oneOf(&c.Cold.Compress, ColdCompressAuto, ColdCompressOn, ColdCompressOff)
 				}},

@@ -4,7 +4,6 @@ import (
 	"context"
 	"slices"
 
-	"ursula/core/node/replica"
 	"ursula/core/replication/forward"
 	"ursula/core/stream"
 )
@@ -52,9 +51,6 @@ func (l Local) forksOf(ctx context.Context, bucket string, sources map[stream.Na
 		return forks, nil
 	}
 	err := askAll(ctx, l.Groups, forward.List{Prefix: bucket + "/", Sources: sources}, func(listed forward.Listed) error {
-		if !listed.Charged {
-			return replica.NeedsUpgrade()
-		}
 		for source, names := range listed.Forks {
 			all := append(forks[source], names...)
 			slices.Sort(all)

@@ -4,23 +4,15 @@ import (
 	"context"
 	"errors"
 
-	"ursula/core/base/feature"
 	"ursula/core/store/namespace"
 	"ursula/core/stream"
 )
 
-// Cached is like Of, but reports false if the result may lack a setting of feature.Applications,
-// because the node has just started or has not learned of the bucket yet.
+// Cached is like Of, but reports false if the result may be incomplete, because the node has just
+// started or has not learned of the bucket yet.
 func (p *Policy) Cached(bucket string) (namespace.Settings, bool) {
 	b, known := p.known.get(bucket)
-	return b.Settings, known || !p.mayHaveApplications()
-}
-
-// mayHaveApplications reports whether the cluster may have reached feature.Applications. The member
-// list can be missing or old, as after a power loss, but every member records a version before the
-// cluster decides on it.
-func (p *Policy) mayHaveApplications() bool {
-	return p.o.Groups.FeatureVersion() >= feature.Applications || p.o.Recorded != nil && p.o.Recorded() >= feature.Applications
+	return b.Settings, known
 }
 
 // Find returns the settings of a stream's bucket, for requests that must not miss them. It asks for

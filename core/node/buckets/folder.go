@@ -9,7 +9,6 @@ import (
 	"sync/atomic"
 	"time"
 
-	"ursula/core/base/feature"
 	"ursula/core/base/lru"
 	"ursula/core/base/pacer"
 	"ursula/core/cold/coldobject"
@@ -116,11 +115,6 @@ func unfolded(info *stream.Info) (from, size uint64) {
 	return info.First, 0
 }
 
-// foldable is stream.Info.Foldable by the rules of the cluster's feature version.
-func (f *Folder) foldable(info *stream.Info) bool {
-	return info.Foldable() && (info.Fold == nil || !info.Fold.TooLarge || f.o.Groups.FeatureVersion() >= feature.Recovery)
-}
-
 // due reports whether a stream needs a new fold. It does when a new reader gets more bytes after
 // the fold than in it. So a reader gets at most twice the fold, and all folds together are at most
 // twice the bytes that were appended.
@@ -129,14 +123,14 @@ func (f *Folder) due(info *stream.Info) bool {
 		return false
 	}
 	from, size := unfolded(info)
-	return f.foldable(info) && (info.Tail-from >= max(size, minUnfolded) || info.Fold != nil && info.Fold.TooLarge)
+	return info.Foldable() && (info.Tail-from >= max(size, minUnfolded) || info.Fold != nil && info.Fold.TooLarge)
 }
 
 // dueForTrim reports whether a stream needs a new fold so that it can be trimmed up to a position.
 // Retention accepts the same write amplification as due, and one more fold a day.
 func (f *Folder) dueForTrim(g *replica.Group, info *stream.Info, before uint64) bool {
 	from, size := unfolded(info)
-	if from >= before || !f.foldable(info) {
+	if from >= before || !info.Foldable() {
 		return false
 	}
 	if info.Tail-from >= size {

@@ -11,7 +11,6 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"ursula/core/base/backoff"
-	"ursula/core/base/feature"
 	"ursula/core/node/fork"
 	"ursula/core/node/replica"
 	"ursula/core/replication/forward"
@@ -41,8 +40,7 @@ type Forks interface {
 	Removed(group uint32)
 }
 
-// Leftovers implements namespace.Leftovers. It finds none while a member runs 0.2, which cannot
-// detach forks.
+// Leftovers implements namespace.Leftovers.
 type Leftovers struct {
 	Groups   *replica.Set
 	Proposer Proposer
@@ -135,9 +133,6 @@ func (l Leftovers) expire(ctx context.Context, s stream.Info) error {
 
 // list returns the streams with which all groups answer a query.
 func (l Leftovers) list(ctx context.Context, query forward.List) (all []stream.Info, err error) {
-	if l.Groups.FeatureVersion() < feature.Index {
-		return nil, l.Groups.CheckMemberList()
-	}
 	err = askAll(ctx, l.Groups, query, func(listed forward.Listed) error {
 		all = append(all, listed.Streams...)
 		return nil

@@ -83,9 +83,6 @@ func (l *Listing) ask(ctx context.Context, round []*listCursor) error {
 	for _, c := range round {
 		all.Go(func() (err error) {
 			c.answer, err = l.groups.List(ctx, c.group, forward.List{Prefix: l.prefix, First: c.first, Limit: c.batch, Charged: l.charged})
-			if err == nil && l.charged != "" && !c.answer.Charged {
-				return replica.NeedsUpgrade()
-			}
 			return err
 		})
 	}

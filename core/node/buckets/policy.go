@@ -31,10 +31,7 @@ type PolicyOptions struct {
 
 	// The other fields are zero on a standalone node.
 	Changes Record
-	Edge    bool
 	Peers   func() []string
-	// Recorded returns the feature version in a member's data directory. It is nil at an edge.
-	Recorded func() uint64
 	// Count calls Policy.Count on another member. If it is nil, limits only count the groups that
 	// this node leads.
 	Count func(ctx context.Context, member string, totals map[string]namespace.Used) (namespace.Count, error)
@@ -82,22 +79,22 @@ func (p *Policy) Used(bucket string) namespace.Used {
 	return namespace.Used{}
 }
 
-// refresh brings the settings of all buckets up to date, and returns how many buckets it has read.
-func (p *Policy) refresh(ctx context.Context) (read int, err error) {
+// refresh brings the settings of all buckets up to date.
+func (p *Policy) refresh(ctx context.Context) error {
 	select {
 	case p.refreshing <- struct{}{}:
 	case <-ctx.Done():
-		return 0, context.Cause(ctx)
+		return context.Cause(ctx)
 	}
 	defer func() { <-p.refreshing }()
 	stamp, asked := p.known.currentStamp(), time.Now()
 	changes, err := p.o.Service().Refresh(ctx, stamp)
 	if err != nil {
-		return 0, err
+		return err
 	}
 	p.known.update(stamp, changes)
 	p.confirmed.Store(&asked)
-	return len(changes.Buckets), nil
+	return nil
 }
 
 // Adopt replaces the cached settings of all buckets until the next refresh.
@@ -114,15 +111,11 @@ const pausePerBucket = 100 * time.Microsecond
 // Follow reads the settings, and keeps them up to date until ctx ends.
 func (p *Policy) Follow(ctx context.Context) {
 	for known := uint64(0); ctx.Err() == nil; {
-		read, err := p.refresh(ctx)
-		if err != nil {
+		if err := p.refresh(ctx); err != nil {
 			_ = backoff.Sleep(ctx, retryPause)
 			continue
 		}
 		known = p.awaitChange(ctx, known)
-		if p.o.Edge { // a member of an earlier release lists all buckets for each edge
-			_ = backoff.Sleep(ctx, time.Duration(read)*pausePerBucket)
-		}
 	}
 }
 
@@ -164,7 +157,7 @@ func (p *Policy) MayBeStale() bool {
 func (p *Policy) Confirm(ctx context.Context) {
 	public := func(s namespace.Settings) bool { return bool(s.PublicRead) }
 	p.repeat(ctx, confirmEvery, public, func(map[string]namespace.Settings) {
-		_, _ = p.refresh(ctx) // the next round tries again
+		_ = p.refresh(ctx) // the next round tries again
 	})
 }
 
@@ -222,8 +215,7 @@ func (p *Policy) catchUp(ctx context.Context, g *replica.Group, c *stream.Comman
 	if err != nil {
 		return err
 	}
-	_, err = p.refresh(ctx)
-	return err
+	return p.refresh(ctx)
 }
 
 // builtInConfigured reports whether the built-in bucket may have settings. It does not need

@@ -8,10 +8,7 @@ import (
 	"time"
 
 	"ursula/core/base/backoff"
-	"ursula/core/base/feature"
 	"ursula/core/node/buckets"
-	"ursula/core/node/replica"
-	"ursula/core/routing"
 	"ursula/core/store"
 	"ursula/core/store/namespace"
 	"ursula/core/stream"
@@ -46,7 +43,7 @@ func (m *member) Refresh(ctx context.Context, _ stream.MetadataStamp) (namespace
 // startEdge returns the policy of an edge that has trusted the public bucket of m for a minute.
 func startEdge(t *testing.T, m *member) *buckets.Policy {
 	t.Helper()
-	p := buckets.NewPolicy(buckets.PolicyOptions{Service: func() buckets.Service { return m }, Changes: m, Edge: true})
+	p := buckets.NewPolicy(buckets.PolicyOptions{Service: func() buckets.Service { return m }, Changes: m})
 	go p.Follow(t.Context())
 	go p.Confirm(t.Context())
 	synctest.Wait()
@@ -108,18 +105,10 @@ func TestLateSettingsAreAsOldAsTheirRequest(t *testing.T) {
 	})
 }
 
-// A member that starts without its member list knows too low a feature version. It used to conclude
-// that no bucket has the setting yjs, and closed a document when an editor left.
-func TestAMemberWithoutItsListLooksSettingsUp(t *testing.T) {
-	slots, err := routing.OpenTable(nil, 1)
-	if err != nil {
-		t.Fatal(err)
-	}
-	groups := replica.NewSet(replica.Options{Slots: slots, FeatureVersion: func() uint64 { return feature.Index }})
-	for recorded, want := range map[uint64]bool{feature.Identity: true, feature.Applications: false} {
-		p := buckets.NewPolicy(buckets.PolicyOptions{Groups: groups, Recorded: func() uint64 { return recorded }})
-		if _, cached := p.Cached("docs"); cached != want {
-			t.Errorf("with feature version %d in the directory, cached is %v", recorded, cached)
-		}
+// Otherwise a node that has just started would conclude that no bucket has the setting yjs, and
+// close a document when an editor leaves.
+func TestSettingsAreNotCachedBeforeTheyAreRead(t *testing.T) {
+	if _, cached := buckets.NewPolicy(buckets.PolicyOptions{}).Cached("docs"); cached {
+		t.Error("the settings count as cached")
 	}
 }

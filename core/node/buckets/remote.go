@@ -47,7 +47,7 @@ type request struct {
 	Prefix    string           `json:"prefix,omitempty"`
 	Limit     int              `json:"limit,omitempty"`
 	Selection stream.Selection `json:"selection,omitempty"`
-	// ChangedAfter makes list a Service.Refresh. Releases up to 0.9 ignore it.
+	// ChangedAfter makes list a Service.Refresh.
 	ChangedAfter *stream.MetadataStamp `json:"changed_after,omitempty"`
 }
 
@@ -256,32 +256,19 @@ func (c *Client) Delete(ctx context.Context, bucket string) error {
 
 // List implements Service. It returns what Get does.
 func (c *Client) List(ctx context.Context, prefix, after string, limit int) ([]namespace.Bucket, error) {
-	found, err := c.buckets(ctx, request{Operation: list, Prefix: prefix, Bucket: after, Limit: limit})
-	// Releases up to 0.9 return all that have the prefix.
-	found = slices.DeleteFunc(found, func(b namespace.Bucket) bool { return b.Name <= after })
-	return found[:min(len(found), limit)], err
+	return c.buckets(ctx, request{Operation: list, Prefix: prefix, Bucket: after, Limit: limit})
 }
 
 // Refresh implements Service. It returns of each bucket what Get does.
 func (c *Client) Refresh(ctx context.Context, after stream.MetadataStamp) (namespace.Changes, error) {
 	a, err := c.ask(ctx, request{Operation: list, ChangedAfter: &after})
+	if err == nil && a.Stamp == nil {
+		err = errUnanswered
+	}
 	if err != nil {
 		return namespace.Changes{}, err
 	}
-	if a.Stamp != nil {
-		return namespace.Changes{Stamp: *a.Stamp, Partial: a.Partial, Buckets: a.buckets(), Deleted: a.Deleted}, nil
-	}
-	// Releases up to 0.9 list all buckets except the built-in one.
-	all := a.buckets()
-	switch builtIn, err := c.Get(ctx, stream.DefaultBucket); {
-	case errors.Is(err, stream.ErrNoBucket):
-		// The member runs release 0.2, so there are no settings yet.
-	case err != nil:
-		return namespace.Changes{}, err
-	case builtIn.Settings != namespace.Settings{}:
-		all = append(all, builtIn)
-	}
-	return namespace.Changes{Buckets: all}, nil
+	return namespace.Changes{Stamp: *a.Stamp, Partial: a.Partial, Buckets: a.buckets(), Deleted: a.Deleted}, nil
 }
 
 func (c *Client) buckets(ctx context.Context, r request) ([]namespace.Bucket, error) {
@@ -321,7 +308,7 @@ func (c *Client) Streams(ctx context.Context, prefix string, after stream.Name, 
 	return a.Streams, a.More, err
 }
 
-// Charges implements Service. It returns at most 1000. Members up to release 0.7 do not answer.
+// Charges implements Service. It returns at most 1000.
 func (c *Client) Charges(ctx context.Context, which stream.Selection, prefix string, after stream.Name, limit int) ([]stream.Info, bool, error) {
 	a, err := c.ask(ctx, request{Operation: charges, Selection: which, Prefix: prefix, Stream: after, Limit: limit})
 	return a.Streams, a.More, err

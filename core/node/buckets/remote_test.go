@@ -1,7 +1,6 @@
 package buckets_test
 
 import (
-	"bytes"
 	"context"
 	"errors"
 	"fmt"
@@ -201,22 +200,4 @@ func TestOnlyOperationsThatCanBeRepeatedGoPastAHungMember(t *testing.T) {
 			}
 		}
 	})
-}
-
-// Releases up to 0.9 know no stamps and no pages of buckets.
-func TestAMemberOfAnEarlierReleaseListsAllBuckets(t *testing.T) {
-	old := buckets.NewClient(func() []string { return []string{"0"} }, func() string { return "0" },
-		func(_ context.Context, _ string, payload []byte) ([]byte, error) {
-			if bytes.Contains(payload, []byte(`"get"`)) {
-				return []byte(`{"buckets":[{"name":"v1","settings":{"ttl_seconds":60}}]}`), nil
-			}
-			return []byte(`{"buckets":[{"name":"a"},{"name":"b"},{"name":"c"}]}`), nil
-		})
-	changes, err := old.Refresh(t.Context(), stream.MetadataStamp{Version: 3, Time: 2})
-	if err != nil || changes.Partial || len(changes.Buckets) != 4 || changes.Buckets[3].Settings.TTL != 60 {
-		t.Errorf("refresh: %+v, %v", changes, err)
-	}
-	if page, err := old.List(t.Context(), "", "a", 1); err != nil || len(page) != 1 || page[0].Name != "b" {
-		t.Errorf("list: %+v, %v", page, err)
-	}
 }

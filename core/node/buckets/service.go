@@ -8,12 +8,13 @@
 package buckets
 
 import (
+	"cmp"
 	"context"
 	"sync"
 
-	"ursula/core/base/feature"
 	"ursula/core/node/replica"
 	"ursula/core/replication/forward"
+	"ursula/core/store"
 	"ursula/core/store/namespace"
 	"ursula/core/stream"
 )
@@ -85,11 +86,13 @@ func (c Cluster) Entries(ctx context.Context, q namespace.Query) (namespace.List
 	return listing, err
 }
 
+var errIncomplete = store.Unavailable("a member has sent an incomplete answer")
+
 // Count implements namespace.Cluster.
 func (c Cluster) Count(ctx context.Context, prefix string) (int, error) {
 	listed, err := c.Groups.List(ctx, replica.MetadataGroup, forward.List{Metadata: true, Prefix: prefix, Count: true})
-	if listed.Count == nil { // releases up to 0.9 send the entries
-		return len(listed.Metadata), err
+	if listed.Count == nil {
+		return 0, cmp.Or(err, errIncomplete)
 	}
 	return *listed.Count, err
 }
@@ -105,7 +108,7 @@ func (c Cluster) Replace(
 	}})
 	if err == nil {
 		// If this fails, the node still follows namespace.ChangedKey.
-		_, _ = c.Policy.refresh(context.WithoutCancel(ctx))
+		_ = c.Policy.refresh(context.WithoutCancel(ctx))
 	}
 	return replica.Unavailable(err)
 }
@@ -133,27 +136,10 @@ func (c Cluster) Apply(ctx context.Context, command stream.Command) (epoch uint6
 type Local struct {
 	namespace.Registry
 	Groups *replica.Set
-	// Configurable reports whether all members support settings. Earlier versions would lose them.
-	// Nil means yes.
-	Configurable func() bool
-}
-
-func (l Local) configurable() bool { return l.Configurable == nil || l.Configurable() }
-
-// Create implements Service.
-func (l Local) Create(ctx context.Context, name string, s namespace.Settings) error {
-	if s != (namespace.Settings{}) && !l.configurable() || s.MinFeatureVersion() > l.Groups.FeatureVersion() {
-		return replica.NeedsUpgrade()
-	}
-	return l.Registry.Create(ctx, name, s)
 }
 
 // Configure implements Service.
 func (l Local) Configure(ctx context.Context, name string, patch []byte) (namespace.Settings, error) {
-	wanted, _ := namespace.Settings{}.Merge(patch) // an invalid patch is refused below
-	if !l.configurable() || !l.supported(name) || wanted.MinFeatureVersion() > l.Groups.FeatureVersion() {
-		return namespace.Settings{}, replica.NeedsUpgrade()
-	}
 	if name == stream.DefaultBucket {
 		return l.configureBuiltIn(ctx, patch)
 	}
@@ -174,20 +160,11 @@ func (l Local) configureBuiltIn(ctx context.Context, patch []byte) (namespace.Se
 	})
 }
 
-// supported reports whether all members count a bucket's usage and honour its settings. Release 0.2
-// does neither for the built-in bucket.
-func (l Local) supported(name string) bool {
-	return name != stream.DefaultBucket || l.Groups.FeatureVersion() >= feature.Index
-}
-
 // Usage implements Service.
 func (l Local) Usage(ctx context.Context, bucket string) (all stream.BucketUsage, err error) {
-	if !l.supported(bucket) {
-		return all, replica.NeedsUpgrade()
-	}
 	err = askAll(ctx, l.Groups, forward.List{Bucket: bucket}, func(listed forward.Listed) error {
 		if listed.Usage == nil {
-			return replica.NeedsUpgrade()
+			return errIncomplete
 		}
 		all.Add(*listed.Usage)
 		return nil

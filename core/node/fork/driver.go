@@ -23,7 +23,6 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"ursula/core/base/backoff"
-	"ursula/core/base/feature"
 	"ursula/core/base/keyed"
 	"ursula/core/base/lru"
 	"ursula/core/node/replica"
@@ -186,7 +185,7 @@ func (d *Driver) drive(ctx context.Context, g *replica.Group, name stream.Name, 
 	if granted.Err != nil {
 		return stream.Result{}, d.abandon(ctx, g, name, f, granted.Err)
 	}
-	if f.Foreign(name) && max(g.FeatureVersion(), d.o.Groups.FeatureVersion()) >= feature.Index {
+	if f.Foreign(name) {
 		if err := (copier{&d.o, d, g, name, f}).turn(ctx); err != nil {
 			return stream.Result{}, err
 		}

@@ -44,8 +44,7 @@ type Query struct {
 	// that are in memory.
 	Records bool
 	// If Touched is set, the response includes the time of the stream's last write or TTL renewal
-	// (Info.Touched). The field has an effect only if Max and ID are 0. A node that runs release
-	// 0.3 ignores it.
+	// (Info.Touched). The field has an effect only if Max and ID are 0.
 	Touched bool
 	// Since lets readers that were woken by the same change share one response. If the asking node
 	// has already sent an identical query after the time Since, it may reuse the response to that
@@ -69,7 +68,7 @@ type List struct {
 	Group  uint32      `json:"group"`
 	Prefix string      `json:"prefix"` // prefix of the stream names or metadata keys
 	First  stream.Name `json:"first"`  // the smallest name to list, for pagination
-	// Limit is the most streams to list, or 0 for the maximum. Earlier releases ignore it.
+	// Limit is the most streams to list, or 0 for the maximum.
 	Limit    int  `json:"limit,omitempty"`
 	Metadata bool `json:"metadata,omitempty"`
 	// Home is hashed to find the group of the metadata entries. See slot.Home.
@@ -77,7 +76,7 @@ type List struct {
 	Bucket string `json:"bucket,omitempty"` // if set, only this bucket's usage is returned
 
 	// Leftovers and ForksOf select two special listings that are used while a bucket is being
-	// deleted. Set one of these fields to the bucket's name. Both need feature version 2.
+	// deleted. Set one of these fields to the bucket's name.
 	//   - Leftovers lists the bucket's expired and soft-deleted streams, which still exist but are
 	//     hidden from clients (stream.Snapshot.Leftovers).
 	//   - ForksOf lists the forks in other buckets whose source is in this bucket
@@ -86,21 +85,18 @@ type List struct {
 	ForksOf   string `json:"forks_of,omitempty"`
 
 	// After asks for the streams that have changed after this Listed.Stamp, which may be 0
-	// (stream.Machine.ListChanged). Releases up to 0.7 ignore it.
+	// (stream.Machine.ListChanged).
 	After *uint64 `json:"changed_after,omitempty"`
-	// Names asks for Listed.Heads in place of a listing. Releases up to 0.7 ignore it, and answer
-	// without Heads.
+	// Names asks for Listed.Heads in place of a listing.
 	Names []stream.Name `json:"names,omitempty"`
-	// Keys selects some of the metadata entries that have the Prefix. Releases up to 0.7 ignore it,
-	// and return all.
+	// Keys selects some of the metadata entries that have the Prefix.
 	Keys []string `json:"keys,omitempty"`
 	// MetadataAfter asks for the metadata entries that have changed after this
-	// Listed.MetadataStamp. Releases up to 0.9 ignore it, and return all.
+	// Listed.MetadataStamp.
 	MetadataAfter stream.MetadataStamp `json:"metadata_after,omitzero"`
-	// Count asks for Listed.Count in place of the metadata entries. Releases up to 0.9 ignore it.
+	// Count asks for Listed.Count in place of the metadata entries.
 	Count bool `json:"count,omitempty"`
-	// AfterKey and MaxEntries select a page of the metadata entries; 0 means all. Releases up to
-	// 0.9 ignore both.
+	// AfterKey and MaxEntries select a page of the metadata entries; 0 means all.
 	AfterKey   string `json:"after_key,omitempty"`
 	MaxEntries int    `json:"max_entries,omitempty"`
 
@@ -127,7 +123,7 @@ type Listed struct {
 	Heads []Head              `json:"heads,omitempty"` // one for each of List.Names
 
 	// Stamp is the group's stream.Machine.Stamp before its streams were listed. It is 0 if the log
-	// is not durable, and from releases up to 0.7.
+	// is not durable.
 	Stamp uint64 `json:"stamp,omitempty"`
 	// Next is the name at which a listing with List.After goes on. It may be set although there are
 	// few streams.
@@ -138,10 +134,10 @@ type Listed struct {
 	// Partial confirms List.MetadataAfter: Metadata has only the changed entries, and a deleted one
 	// has version 0.
 	Partial bool `json:"partial,omitempty"`
-	// Count is the number of metadata entries that have the prefix, if List.Count was honoured.
+	// Count is the number of metadata entries that have the prefix.
 	Count *int `json:"count,omitempty"`
 
-	// Charged confirms List.Charged or List.Sources. Releases up to 0.7 ignore both.
+	// Charged confirms List.Charged or List.Sources. Release 0.10 refuses an answer without it.
 	Charged bool `json:"charged,omitempty"`
 	// Forks has the first names of the forks of each of List.Sources.
 	Forks map[stream.Name][]stream.Name `json:"forks,omitempty"`

@@ -8,7 +8,6 @@ import (
 	"io"
 	"strconv"
 
-	"ursula/core/base/feature"
 	"ursula/core/stream"
 )
 
@@ -30,15 +29,6 @@ type Settings struct {
 	CompactState Switch `json:"compact_state,omitzero"`
 	// Yjs means that binary streams are documents of the Yjs protocol.
 	Yjs Switch `json:"yjs,omitzero"`
-}
-
-// MinFeatureVersion returns the feature version that all members must support before a bucket gets
-// these settings. An earlier member would drop them when it rewrites the bucket's entry.
-func (s Settings) MinFeatureVersion() uint64 {
-	if s.MessageOffsets || s.CompactState || s.Yjs {
-		return feature.Applications
-	}
-	return 0
 }
 
 // Merge applies a JSON merge patch (RFC 7396). The error wraps ErrSettings if the patch has unknown

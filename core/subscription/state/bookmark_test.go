@@ -46,11 +46,10 @@ func TestTakeoversAndGapsCostNoMoreWithMoreHistory(t *testing.T) {
 	}
 }
 
-// A subscription that began at an earlier feature version gets its bookmark as it works, and keeps
+// A subscription that began without streams gets its bookmark as it works, and keeps
 // it current.
 func TestTheBookmarkFollowsTheWork(t *testing.T) {
 	subscriptiontest.WithHistory(t, 0, subscription.Limits{}, func(j *subscriptiontest.Jobs) {
-		j.Metadata.SetFeatureVersion(state.BookmarkVersion - 1)
 		j.Pool("s", "jobs/*")
 		work := func() string {
 			j.Add(1100)
@@ -58,11 +57,6 @@ func TestTheBookmarkFollowsTheWork(t *testing.T) {
 			time.Sleep(time.Minute)
 			return j.Bookmark()
 		}
-		work()
-		if j.Restart(0); j.Bookmark() != "" {
-			j.T.Fatal("there is a bookmark that earlier members cannot read")
-		}
-		j.Metadata.SetFeatureVersion(state.BookmarkVersion)
 		if first, second := work(), work(); first == "" || second == first {
 			j.T.Fatalf("the bookmark was %q, and then %q", first, second)
 		}

@@ -38,7 +38,7 @@ func (m *Machine) PrepareExpiry(links []wake.Link, now int64) {
 		if !Expires(info) || leased && link.Left(info, exists) {
 			continue
 		}
-		if view, ok := m.view(link); ok && view.Explicit && view.Pending() && view.Since == 0 && m.Extended() {
+		if view, ok := m.view(link); ok && view.Explicit && view.Pending() && view.Since == 0 {
 			view.Since = view.PendingSince(now)
 			m.put(view.Link)
 		}

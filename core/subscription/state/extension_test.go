@@ -8,7 +8,6 @@ import (
 	"testing/synctest"
 	"time"
 
-	"ursula/core/base/feature"
 	"ursula/core/subscription"
 	"ursula/core/subscription/subscriptiontest"
 	"ursula/core/subscription/wake"
@@ -49,32 +48,6 @@ func TestAClaimChoosesTheLengthOfItsLease(t *testing.T) {
 		h.WantErr(err, wake.ErrInvalid)
 		if ttl := h.MustClaim("s", "next").LeaseTTL; ttl != 10_000 {
 			t.Errorf("the next lease has %d ms", ttl)
-		}
-	})
-}
-
-func TestTheExtensionWaitsForFeatureVersion6(t *testing.T) {
-	subscriptiontest.InWorld(t, func(w *subscriptiontest.World) {
-		w.Metadata.SetFeatureVersion(feature.Recovery)
-		w.Streams.Create("jobs/old")
-		w.Streams.Close("jobs/old")
-		w.Pool("s", "jobs/*")
-		w.Streams.Write("jobs/a", "xy")
-		w.Streams.Close("jobs/a")
-		h := w.Hold(subscription.Terms{LeaseTTL: new(int64(2000)), Closes: true})
-		if c := h.Lease; c.Extensions != nil || c.LeaseTTL != 10_000 || c.Streams[0].Closed || subscriptiontest.PendingPaths(c.Streams) != "jobs/a" {
-			t.Errorf("%+v", c)
-		}
-		ack := w.AckAt("jobs/a", 1)
-		ack.Closed = true
-		p := h.Send(subscription.Report{Acks: []subscription.Ack{ack}, Attempts: []subscription.AttemptAt{w.Running("jobs/a", 1)}, List: true})
-		if d := w.MustDescribe("s"); p.List != nil || d.Closes || d.Listed || d.Lease != 0 {
-			t.Errorf("%+v, %+v", p, d.Subscription)
-		}
-		for _, key := range w.Metadata.Keys("link/") {
-			if record, _, _ := w.Metadata.Get(w.T.Context(), "", key); record[0] != 2 {
-				t.Errorf("%s has version %d", key, record[0])
-			}
 		}
 	})
 }

@@ -28,7 +28,7 @@ func (m *Machine) Examine(views []wake.View, all bool, now int64, wakeID string)
 
 // stamp stages since when the streams are pending, if there is a commit anyway.
 func (m *Machine) stamp(views []wake.View, now int64) {
-	if !m.Changed || !m.Extended() {
+	if !m.Changed {
 		return
 	}
 	for _, view := range views {
@@ -43,12 +43,8 @@ func (m *Machine) stamp(views []wake.View, now int64) {
 	}
 }
 
-// Agree stages the terms that outlast a lease, and returns the length of the lease: 0 if the
-// extension is not offered.
+// Agree stages the terms that outlast a lease, and returns the length of the lease.
 func (m *Machine) Agree(closes bool, leaseTTL *int64) (lease int64, err error) {
-	if !m.Extended() {
-		return 0, nil
-	}
 	if m.Head.Closes != closes {
 		m.Head.Closes, m.Changed = closes, true
 	}

@@ -4,14 +4,9 @@ import (
 	"maps"
 	"slices"
 
-	"ursula/core/base/feature"
 	"ursula/core/stream"
 	"ursula/core/subscription/wake"
 )
-
-// BookmarkVersion is the feature version from which bookmarks are stored. A member of an earlier
-// release would take one for a damaged block of marks.
-const BookmarkVersion = feature.LargeGroups
 
 // minBookmarked is the number of streams from which a listing costs more than the commit of a first
 // bookmark.
@@ -46,7 +41,6 @@ type Listing struct {
 	marks  wake.Blocks // the marks at the start; nil unless all streams are listed
 	unseen wake.Blocks // the marks whose streams it has not found so far; all steps share the map
 
-	bookmarks     bool // the listing began at BookmarkVersion
 	listed        int
 	skippedCloses bool // see wake.Bookmark
 
@@ -87,11 +81,10 @@ func (b Backlog) BeginListing(m *Machine, since wake.Bookmark, allMarks func() (
 		b.suspended = &Listing{Cursor: Cursor{After: wake.Stamps{}}, marks: marks, unseen: maps.Clone(marks), pruning: changes}
 	}
 	if changes {
-		b.Listing = &Listing{Cursor: Cursor{After: since.Stamps}, skippedCloses: since.SkippedCloses, bookmarks: true}
+		b.Listing = &Listing{Cursor: Cursor{After: since.Stamps}, skippedCloses: since.SkippedCloses}
 		return b, nil
 	}
 	b.Listing, b.suspended = b.suspended, nil
-	b.Listing.bookmarks = m.node.FeatureVersion >= BookmarkVersion
 	return b, nil
 }
 
@@ -138,7 +131,6 @@ func (b Backlog) EndStep() (next Backlog, deleted wake.Blocks) {
 	switch {
 	case l.pruning:
 		b.relist = true // its stamps are old, and the next bookmark has the new number of blocks
-	case !l.bookmarks:
 	case len(l.Cursor.Reached) == 0:
 		b.NoBookmark = true
 	case l.NeedsMarks() || l.listed >= minBookmarked:

@@ -14,7 +14,6 @@ import (
 	"strconv"
 	"strings"
 
-	"ursula/core/base/feature"
 	"ursula/core/stream"
 	"ursula/core/subscription/wake"
 )
@@ -47,9 +46,8 @@ type Machine struct {
 // Node is what the rules depend on besides the subscription and its streams. Its methods do not
 // wait.
 type Node struct {
-	FeatureVersion uint64 // the feature version that all members support
-	MaxLinks       int
-	Memory         interface {
+	MaxLinks int
+	Memory   interface {
 		// Reserve returns ErrLimit, wrapped, unless spare bytes stay free and CheckStored succeeds.
 		Reserve(bytes, spare int64) error
 		// CheckStored returns ErrLimit, wrapped, if the group's checkpoints can hold no more.
@@ -101,7 +99,7 @@ func (m *Machine) Batch() (stream.MetadataBatch, error) {
 	for _, path := range slices.Sorted(maps.Keys(m.Links.Staged)) {
 		set := stream.MetadataSet{Key: LinkKey(m.Head.ID, path)}
 		if link := m.Links.Staged[path]; link != nil {
-			set.Value = m.storable(*link).Encode()
+			set.Value = link.Encode()
 		}
 		batch.Sets = append(batch.Sets, set)
 	}
@@ -110,25 +108,6 @@ func (m *Machine) Batch() (stream.MetadataBatch, error) {
 		batch.Sets = append(batch.Sets, stream.MetadataSet{Key: BookmarkKey(m.Head.ID), Value: m.bookmark})
 	}
 	return batch, nil
-}
-
-// Extended reports whether all members know the worker extension. A lease may prove that before
-// this node has heard of it.
-func (m *Machine) Extended() bool {
-	return m.node.FeatureVersion >= feature.Workers || m.Head.Extended()
-}
-
-// storable returns a link without the fields that some member could not read.
-func (m *Machine) storable(link wake.Link) wake.Link {
-	if m.Extended() {
-		return link
-	}
-	stored := link.MoveTo(link.Acked)
-	// Before this version, workers learn of skipped bytes only in the wake that finds them.
-	if m.node.FeatureVersion >= feature.Recovery {
-		stored.Skipped = link.Skipped
-	}
-	return stored
 }
 
 // HeadPrefix begins the keys of records. Links have another prefix, so that a listing of

@@ -3,7 +3,6 @@ package state
 import (
 	"testing"
 
-	"ursula/core/base/feature"
 	"ursula/core/stream"
 	"ursula/core/subscription/wake"
 )
@@ -11,7 +10,7 @@ import (
 func stored() Machine {
 	head := wake.New("s", "", wake.Config{Type: wake.PullWake, Pattern: "*", WakeStream: "wakes"}, 1)
 	head.Links = 1
-	return New(head, 7, Node{FeatureVersion: feature.Newest, MaxLinks: 1})
+	return New(head, 7, Node{MaxLinks: 1})
 }
 
 // A tail that was not loaded looks like a deleted stream, and such a block like one without marks.

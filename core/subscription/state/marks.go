@@ -6,14 +6,9 @@ import (
 	"maps"
 	"slices"
 
-	"ursula/core/base/feature"
 	"ursula/core/stream"
 	"ursula/core/subscription/wake"
 )
-
-// MarksVersion is the feature version from which marks replace the links of finished streams. A
-// member of an earlier release would take a stream without a link for a new one.
-const MarksVersion = feature.Identity
 
 // keptFinished is the number of finished streams that keep their links when the others are
 // replaced, which happens when there are twice as many. So clients see the cursors of recent jobs,
@@ -53,9 +48,6 @@ func (f Marks) sets(id string) (sets []stream.MetadataSet) {
 
 // mark stages the mark of a finished stream.
 func (m *Machine) mark(info stream.Info) {
-	if info.Tail == 0 && !m.Extended() {
-		return // the mark of an empty stream covers only its close
-	}
 	mark := wake.MarkAt(info, info.Tail)
 	if m.Marks.blocks[mark.Block] == (wake.Block{}) {
 		m.Head.Blocks++
@@ -92,7 +84,7 @@ func (m *Machine) Retirable(views []wake.View) (infos []stream.Info) {
 	if 2*m.Head.Links > m.node.MaxLinks || m.Head.Overflow {
 		keep = 0
 	}
-	if len(infos) <= 2*keep || m.node.FeatureVersion < MarksVersion {
+	if len(infos) <= 2*keep {
 		return nil
 	}
 	slices.SortFunc(infos, func(a, b stream.Info) int { // newest first
@@ -131,7 +123,7 @@ func (b *Backfill) Visit(m *Machine, info stream.Info) error {
 	b.listed++
 	switch path := info.Name.Path(); {
 	case m.Links.Staged[path] != nil || !m.Head.Config.Selects(path):
-	case !info.Closed || m.node.FeatureVersion < MarksVersion:
+	case !info.Closed:
 		return m.add(wake.LinkAtTail(path, false, info))
 	case len(b.closed) < 2*keptFinished:
 		b.closed = append(b.closed, info)
@@ -157,7 +149,7 @@ func (b *Backfill) Finish(m *Machine, reached wake.Stamps) error {
 			return err
 		}
 	}
-	if b.listed >= minBookmarked && len(reached) > 0 && m.node.FeatureVersion >= BookmarkVersion {
+	if b.listed >= minBookmarked && len(reached) > 0 {
 		m.setBookmark(wake.Bookmark{Stamps: reached, Blocks: m.Head.Blocks})
 	}
 	return nil

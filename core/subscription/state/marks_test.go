@@ -1,7 +1,6 @@
 package state_test
 
 import (
-	"strings"
 	"sync/atomic"
 	"testing"
 	"testing/synctest"
@@ -99,33 +98,6 @@ func TestAListingGoesOnInStepsAfterARestart(t *testing.T) {
 		if shown = j.Streams.Shown() - shown; shown > 5*j.Created {
 			t.Errorf("%d streams were read", shown)
 		}
-	})
-}
-
-func TestMarksWaitForFeatureVersion3(t *testing.T) {
-	subscriptiontest.InJobs(t, subscription.Limits{Links: 4}, func(j *subscriptiontest.Jobs) {
-		j.Metadata.SetFeatureVersion(2)
-		j.Pool("s", "jobs/*")
-		j.Add(6)
-		j.Drain()
-		j.WantDoneOnce(4)
-		j.WantFailure(wake.StreamLimit)
-		head, _, err := j.Metadata.Get(t.Context(), "sub/s", "sub/s")
-		if err != nil || !strings.HasPrefix(string(head), `{"v":1,`) || len(j.Metadata.Keys("finished/")) > 0 {
-			t.Errorf("an earlier release cannot drive %s: %v", head, err)
-		}
-		for path := range j.Done {
-			j.Streams.Delete(path)
-			break
-		}
-		j.Drain()
-		j.WantDoneOnce(5)
-		time.Sleep(5 * time.Second)
-		j.Metadata.SetFeatureVersion(3)
-		time.Sleep(2 * time.Second)
-		j.Drain()
-		j.WantDoneOnce(6)
-		j.WantFailure("")
 	})
 }
 

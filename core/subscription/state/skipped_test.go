@@ -6,7 +6,6 @@ import (
 	"testing/synctest"
 	"time"
 
-	"ursula/core/base/feature"
 	"ursula/core/stream"
 	"ursula/core/subscription"
 	"ursula/core/subscription/subscriptiontest"
@@ -98,20 +97,6 @@ func TestCursorsThatStayReadableSkipNothing(t *testing.T) {
 		w.Streams.Change("events/a", func(info *stream.Info) { info.First, info.Snapshot = 2, &stream.Published{At: 2} })
 		w.WantCursor(w.MustClaim("s", "worker").Streams[0], 0, 0)
 		wantSkipped(w, "s", 0)
-	})
-}
-
-func TestLinksKeepTheirFormatUntilAllMembersKnowSkippedBytes(t *testing.T) {
-	subscriptiontest.InWorld(t, func(w *subscriptiontest.World) {
-		w.Metadata.SetFeatureVersion(feature.Applications)
-		w.Pool("s", "events/*")
-		w.Streams.Write("events/a", "12345")
-		synctest.Wait()
-		w.Trim("events/a", 2)
-		w.WantCursor(w.MustClaim("s", "worker").Streams[0], 2, 2)
-		if record, _, _ := w.Metadata.Get(w.T.Context(), "", "link/s/events/a"); record[0] != 2 {
-			t.Errorf("the link has version %d", record[0])
-		}
 	})
 }
 

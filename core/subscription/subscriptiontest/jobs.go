@@ -6,7 +6,6 @@ import (
 	"testing"
 	"testing/synctest"
 
-	"ursula/core/base/feature"
 	"ursula/core/subscription"
 	"ursula/core/subscription/state"
 	"ursula/core/subscription/wake"
@@ -19,11 +18,10 @@ type Jobs struct {
 	Done    map[string]int // how often each job was acknowledged
 }
 
-// InJobs runs a test at feature version 3, with no subscription yet.
+// InJobs runs a test with no subscription yet.
 func InJobs(t *testing.T, limits subscription.Limits, test func(*Jobs)) {
 	t.Helper()
 	InWorld(t, func(w *World) {
-		w.Metadata.SetFeatureVersion(3)
 		w.Limits = limits
 		w.Restart(0)
 		test(&Jobs{World: w, Done: make(map[string]int)})
@@ -107,7 +105,6 @@ func (j *Jobs) Bookmark() string {
 func WithHistory(t *testing.T, count int, limits subscription.Limits, test func(*Jobs)) {
 	t.Helper()
 	InJobs(t, limits, func(j *Jobs) {
-		j.Metadata.SetFeatureVersion(feature.Newest)
 		j.Unreported(func() { j.Add(count) })
 		test(j)
 	})

@@ -10,7 +10,6 @@ import (
 	"sync"
 	"sync/atomic"
 
-	"ursula/core/base/feature"
 	"ursula/core/stream"
 	"ursula/core/subscription"
 	"ursula/core/subscription/state"
@@ -19,16 +18,15 @@ import (
 // Metadata holds versioned metadata entries in memory. They may be used concurrently.
 type Metadata struct {
 	faults
-	mu             sync.Mutex
-	hidden         []string // keys of other nodes' metadata entries
-	term           uint64
-	featureVersion uint64
-	version        uint64
-	reads          int
-	memory         int64
-	stored         int64
-	values         map[string]record
-	buckets        map[string]int64 // creation times
+	mu      sync.Mutex
+	hidden  []string // keys of other nodes' metadata entries
+	term    uint64
+	version uint64
+	reads   int
+	memory  int64
+	stored  int64
+	values  map[string]record
+	buckets map[string]int64 // creation times
 
 	replica func() subscription.Entries // see SetReplica
 
@@ -43,7 +41,7 @@ type record struct {
 
 // NewMetadata returns an empty Metadata.
 func NewMetadata() *Metadata {
-	return &Metadata{term: 1, featureVersion: feature.Newest, values: make(map[string]record), buckets: make(map[string]int64)}
+	return &Metadata{term: 1, values: make(map[string]record), buckets: make(map[string]int64)}
 }
 
 // Get implements subscription.Metadata.
@@ -71,28 +69,6 @@ func (r *Metadata) GetAll(_ context.Context, _ string, keys []string) ([][]byte,
 		values[i] = r.values[key].value
 	}
 	return values, nil
-}
-
-// FeatureVersion implements subscription.Metadata.
-func (r *Metadata) FeatureVersion() uint64 {
-	r.mu.Lock()
-	defer r.mu.Unlock()
-	return r.featureVersion
-}
-
-// KnownFeatureVersion implements subscription.Metadata.
-func (r *Metadata) KnownFeatureVersion(home string) (uint64, error) {
-	if err := r.fail("version", home); err != nil {
-		return 0, err
-	}
-	return r.FeatureVersion(), nil
-}
-
-// SetFeatureVersion sets the feature version.
-func (r *Metadata) SetFeatureVersion(featureVersion uint64) {
-	r.mu.Lock()
-	defer r.mu.Unlock()
-	r.featureVersion = featureVersion
 }
 
 // Reads returns how many metadata entries were read one by one.
