@@ -79,8 +79,7 @@ func (c *Client) Backups(ctx context.Context) (all []Backup, err error) {
 	return all, c.call(ctx, http.MethodGet, nil, &all, "v1", "backups")
 }
 
-// CheckedBackups is like Backups, but has the node read their parts in the store. Nodes of release
-// 0.6 and earlier do not.
+// CheckedBackups is like Backups, but has the node read their parts in the store.
 func (c *Client) CheckedBackups(ctx context.Context) (all []Backup, err error) {
 	return all, c.callWithQuery(ctx, http.MethodGet, "check", nil, &all, "v1", "backups")
 }

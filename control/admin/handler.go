@@ -407,7 +407,6 @@ var errorTable = problem.Table{
 	problem.On(manifest.ErrNoBackup, http.StatusNotFound, "no-such-backup"),
 	problem.On(manifest.ErrNone, http.StatusConflict, "no-manifest"),
 	problem.On(repair.ErrRefused, http.StatusUnprocessableEntity, codeRefused),
-	problem.On(repair.ErrUnsupported, http.StatusConflict, codeUnsupported),
 	problem.On(errNoObject, http.StatusNotFound, codeNoObject),
 	problem.On(errArchivedObject, http.StatusServiceUnavailable, codeArchived),
 	problem.On(errDeniedObject, http.StatusServiceUnavailable, codeDenied),

@@ -27,11 +27,10 @@ type RepairMember interface {
 
 // The codes of the problems that a repair's client tells apart.
 const (
-	codeRefused     = "repair-refused"
-	codeUnsupported = "upgrade-needed"
-	codeNoObject    = "no-such-object"
-	codeArchived    = "object-archived"
-	codeDenied      = "object-denied"
+	codeRefused  = "repair-refused"
+	codeNoObject = "no-such-object"
+	codeArchived = "object-archived"
+	codeDenied   = "object-denied"
 )
 
 // errNoObject stands for objstore.ErrNotFound in the answer to a read. For other routes that is a

@@ -53,14 +53,14 @@ func TestRepairOverHTTP(t *testing.T) {
 		t.Errorf("a read with a wrong secret = %v", err)
 	}
 	if _, err := repairClient(t, http.NotFoundHandler(), "right").Read(t.Context(), repair.Read{}); !errors.Is(err, repair.ErrUnsupported) {
-		t.Errorf("a read from an earlier release = %v", err)
+		t.Errorf("a read from a server without the route = %v", err)
 	}
 	c := repairClient(t, h, "right")
 	if outcome, err := c.Put(t.Context(), 7, "g00007/1.cold", make([]byte, 100_000)); outcome != repair.Stored || r.got != "7 g00007/1.cold 100000" {
 		t.Errorf("Put = %s, %v; the server got %q", outcome, err, r.got)
 	}
 	known := []error{
-		repair.ErrRefused, repair.ErrUnsupported, objstore.ErrNotFound, objstore.ErrArchived, objstore.ErrRefused,
+		repair.ErrRefused, objstore.ErrNotFound, objstore.ErrArchived, objstore.ErrRefused,
 	}
 	for _, r.err = range append(known, objstore.ErrUnavailable) {
 		_, err := c.Read(t.Context(), repair.Read{})

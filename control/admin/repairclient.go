@@ -80,8 +80,6 @@ func (c repairClient) send(ctx context.Context, name string, query url.Values, b
 		return err
 	case p.Code == codeNoObject:
 		return causedProblem{p, objstore.ErrNotFound}
-	case p.Code == codeUnsupported:
-		return causedProblem{p, repair.ErrUnsupported}
 	case p.Status == http.StatusNotFound:
 		return repair.ErrUnsupported
 	case p.Code == codeRefused, WrongSecret(err), p.Status == http.StatusRequestEntityTooLarge:

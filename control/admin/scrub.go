@@ -31,10 +31,9 @@ type ScrubRequest struct {
 	Request string    `json:"request"` // a unique id
 	Step    ScrubStep `json:"step"`
 
-	// Sources are the streams whose forks ScrubFiles reports. Releases up to 0.6 ignore them.
+	// Sources are the streams whose forks ScrubFiles reports.
 	Sources []string `json:"sources,omitempty"`
-	// AcceptLoss makes ScrubObjects end the holds that missing objects have caused. Releases up to
-	// 0.6 have no holds.
+	// AcceptLoss makes ScrubObjects end the holds that missing objects have caused.
 	AcceptLoss bool `json:"accept_loss,omitempty"`
 }
 
@@ -87,7 +86,7 @@ type NodeScrub struct {
 	Forks map[string][]string `json:"forks,omitempty"`
 
 	// Versions says whether its store keeps old versions of deleted objects, once ScrubFiles is
-	// done. It is nil if the store did not answer, or the node runs release 0.7 or earlier.
+	// done. It is nil if the store did not answer.
 	Versions *bool `json:"versions,omitempty"`
 }
 
@@ -103,9 +102,9 @@ type GroupScrub struct {
 	Shared  int      `json:"lent,omitempty"`    // references of other groups to its objects
 	Held    bool     `json:"held,omitempty"`    // deletion is paused: objects are missing
 
-	// Digests are the streams whose digest keeps trimmed bytes. It is nil if the leader runs 0.3,
-	// which does not look for them.
-	Digests *Sample `json:"digests,omitempty"`
+	// Digests are the streams whose digest keeps trimmed bytes. It is never omitted, because ctl of
+	// release 0.10 would take the group for unchecked.
+	Digests Sample `json:"digests"`
 }
 
 // Sample is a count with the first few names.

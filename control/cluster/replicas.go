@@ -5,7 +5,6 @@ import (
 	"fmt"
 
 	"ursula/control/placement"
-	"ursula/core/base/feature"
 	"ursula/core/node"
 	"ursula/core/replication/group"
 	"ursula/core/replication/raftgroup"
@@ -51,7 +50,7 @@ func (r replicas) load(e *raftgroup.Engine) placement.Load {
 	l := e.Replica().Load(r.node.Now())
 	load := placement.Load{Bytes: l.Bytes, Streams: l.Streams, Appends: l.Appends, Unflushed: l.Unflushed}
 	load.Busy = r.node.Host().Busy(e.Group())
-	if r.censuses != nil && r.node.ReplicaSet().FeatureVersion() >= feature.LargeGroups {
+	if r.censuses != nil {
 		load.Verdict = r.censuses.verdict(e.Group(), l)
 	}
 	return load

@@ -20,10 +20,8 @@ func (m *Member) Watch(n *node.Node, o watchdog.Options) *watchdog.Watchdog {
 	m.watchdog, m.failover.crashed = w, w.Crashed
 	answer := func(from string, payload []byte) ([]byte, error) {
 		var poll watchdog.Poll
-		if len(payload) > 0 { // release 0.5 sends none
-			if err := json.Unmarshal(payload, &poll); err != nil {
-				return nil, err
-			}
+		if err := json.Unmarshal(payload, &poll); err != nil {
+			return nil, err
 		}
 		return json.Marshal(w.Vitals(from, poll))
 	}

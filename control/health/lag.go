@@ -86,7 +86,8 @@ func (l *storeLag) isMeasured(g placement.GroupStatus, status placement.Status) 
 	return reportsLag(leader) && leader.Cold.Store == l.store.Location().URL
 }
 
-// reportsLag reports whether a member says what its groups have stored. Release 0.2 does not.
+// reportsLag reports whether a member says what its groups have stored. One without checkpoints
+// does not.
 func reportsLag(member placement.MemberStatus) bool { return member.Health.LagLimit != 0 }
 
 // followLeaders tells the followers on this node what their leaders have stored.

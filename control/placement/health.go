@@ -6,12 +6,10 @@ import (
 )
 
 // Health is everything that can be wrong with a server. The watchdog, the monitor of the object
-// store and the reconciler each fill in their part. What a member of an earlier release does not
-// report is zero.
+// store and the reconciler each fill in their part. It is zero while a member starts.
 type Health struct {
 	// Unfit says why the member must not lead: it is suspended, under disk pressure or stopping.
-	// Only Warns and Full interpret the text. Reports and statuses encode it beside the rest, where
-	// release 0.2 reads it.
+	// Only Warns and Full interpret the text. Reports and statuses encode it beside the rest.
 	Unfit string `json:"-"`
 	// CutOff means that the member reaches fewer leaders than the others do. Only the member itself
 	// knows that.
@@ -61,8 +59,7 @@ type Health struct {
 	UnusableFiles string `json:"unusable_files,omitempty"`
 }
 
-// These begin Health.Unfit since release 0.6. A new field could not replace them, because members
-// of earlier releases would neither set it, nor pass it on in a status.
+// These begin Health.Unfit. Other members interpret them, so they are part of the wire format.
 const (
 	underPressure = "disk pressure: "
 	roomLeft      = underPressure + "the disk has "
@@ -81,8 +78,7 @@ func (h Health) Full() bool { return strings.HasPrefix(h.Unfit, underPressure) &
 // full, suspended or stopping.
 func (h Health) Dependable() bool { return h.Unfit == "" || h.Warns() }
 
-// StoreState says whether a server's object store works. It is empty if the server does not report
-// that.
+// StoreState says whether a server's object store works. It is empty while the server starts.
 type StoreState string
 
 // The states of an object store.
@@ -139,25 +135,6 @@ type Stored struct {
 // it does not rely on its own store alone.
 func Avoided(c Cold, h Health) bool {
 	return c.Store != "" && (h.Store == StoreFailing || h.Store == StoreRecovering)
-}
-
-// storeMayWork guesses whether the object store works for members that do not report its state,
-// because they run an earlier release. Moving leaderships to such a member is pointless if the
-// store is down for everyone. So the result is true only in two cases:
-//   - some member has verified that the store works;
-//   - at most one member reports the store's state, so a reported failure may be that member's own
-//     problem.
-func (p *movePlanner) storeMayWork() bool {
-	reporting := 0
-	for _, m := range p.Members {
-		if m.Health.Store == StoreVerified {
-			return true
-		}
-		if m.Health.Store != "" {
-			reporting++
-		}
-	}
-	return reporting <= 1
 }
 
 // NeedsStoreCheck reports whether some member leads groups while its requests to the shared object

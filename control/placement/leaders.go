@@ -9,7 +9,6 @@ import (
 // group's target replica set, once all members of that set are voters. A leader stays if no voter
 // would do better, or for its long work.
 func (p *movePlanner) evacuate() {
-	trustSilent := p.storeMayWork()
 	for _, g := range p.led() {
 		from := p.member(g.Leader)
 		worst := from.handicap() &^ recovering
@@ -23,7 +22,7 @@ func (p *movePlanner) evacuate() {
 		for _, m := range p.Members {
 			h := m.handicap()
 			// A store usually fails for all members, so the absence of a failure proves nothing.
-			if worst&storeFailing != 0 && m.Health.Store != StoreVerified && (m.Health.Store != "" || !trustSilent) {
+			if worst&storeFailing != 0 && m.Health.Store != StoreVerified {
 				h |= storeFailing
 			}
 			if worst >= nearlyFull && h&unreliable != 0 {

@@ -38,9 +38,6 @@ func (v VoterSum) contradicts(o VoterSum) bool {
 // failed to store, and pass it on in snapshots.
 func mismatched(c claim, logs map[string]Log) (ids []string) {
 	own := logs[c.leader]
-	if own.Voters == (VoterSum{}) && c.Settled { // an earlier release
-		own.Voters = sumVoters(c.Voters, Span{own.Last, own.Last})
-	}
 	for id, l := range logs {
 		if l.Voters.contradicts(own.Voters) {
 			ids = append(ids, id)

@@ -104,8 +104,7 @@ type Input struct {
 	Nodes    []Node
 	Groups   []GroupLoad
 
-	Splitting      bool   // a split is in progress
-	FeatureVersion uint64 // the cluster's feature version
+	Splitting bool // a split is in progress
 }
 
 // Node is a member as Plan sees it.

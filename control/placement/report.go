@@ -31,15 +31,14 @@ type Load struct {
 	Streams int64   `json:"c,omitempty"`
 	Appends float64 `json:"w,omitempty"` // appends per second, averaged over about an hour
 
-	// Unflushed is the number of bytes that each replica holds in memory; releases up to 0.4 do not
-	// report them.
+	// Unflushed is the number of bytes that each replica holds in memory.
 	Unflushed int64 `json:"u,omitempty"`
 
 	// Busy means that the leader sends a Raft snapshot, or writes a long checkpoint or backup,
-	// which a successor would have to start again. Releases up to 0.7 do not report it.
+	// which a successor would have to start again.
 	Busy bool `json:"j,omitempty"`
 
-	Verdict // reported from feature.LargeGroups on
+	Verdict
 }
 
 // Report is the state that a node reports to the other members.
@@ -60,7 +59,7 @@ type Report struct {
 }
 
 // Features holds the highest feature version that a member's running process supports, and the
-// version recorded in the member's data directory. Releases up to 0.3 report neither.
+// version recorded in the member's data directory.
 type Features struct {
 	Supported uint64 `json:"supported"`
 	// Recorded is the directory's feature version. Releases that do not support it refuse to open
@@ -75,9 +74,8 @@ type Log struct {
 	Last    uint64 `json:"l,omitempty"`
 	Applied uint64 `json:"a,omitempty"`
 
-	Voters VoterSum `json:"v,omitzero"` // releases up to 0.5 do not report it
+	Voters VoterSum `json:"v,omitzero"`
 	// Leaderless is true if the replica knows no leader, so that it would not get the next entry.
-	// Releases up to 0.6 do not report it.
 	Leaderless bool `json:"x,omitempty"`
 }
 

@@ -139,10 +139,8 @@ func TestAStatusSumsUp(t *testing.T) {
 func TestAStatusComparesTheVotersOfReplicas(t *testing.T) {
 	three, four := []string{"1", "2", "3"}, []string{"1", "2", "3", "4"}
 	leader := placement.Replica{Leader: "1", Leads: true, Term: 2, Settled: true, Voters: three, Last: 20, Agreed: placement.Span{From: 10, To: 20}}
-	earlier := leader // a leader of release 0.5
-	earlier.Agreed = placement.Span{}
-	changing := earlier
-	changing.Settled = false
+	changing := leader
+	changing.Settled, changing.Agreed = false, placement.Span{}
 	for name, test := range map[string]struct {
 		leader   placement.Replica
 		voters   []string
@@ -154,9 +152,7 @@ func TestAStatusComparesTheVotersOfReplicas(t *testing.T) {
 		"other voters, and lagging":      {leader, four, 5, 10, true},
 		"before a change":                {leader, four, 5, 9, false},
 		"asked after a later change":     {leader, four, 21, 22, false},
-		"follower of 0.5":                {leader, four, 0, 0, false},
-		"leader of 0.5":                  {earlier, four, 5, 20, true},
-		"before a change of 0.5":         {earlier, four, 5, 9, false},
+		"follower without a commit":      {leader, four, 0, 0, false},
 		"leader that is making a change": {changing, four, 5, 20, false},
 	} {
 		follower := placement.Replica{Leader: "1", Voters: test.voters, Last: 20, Agreed: placement.Span{From: test.from, To: test.to}}

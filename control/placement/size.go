@@ -2,8 +2,6 @@ package placement
 
 import (
 	"fmt"
-
-	"ursula/core/base/feature"
 )
 
 // Thresholds above which a group is too large.
@@ -13,10 +11,6 @@ const (
 	// maxBytes is ignored below fewStreams streams, since a split cannot divide a stream.
 	maxBytes   = 1 << 40
 	fewStreams = 100
-
-	// earlierMaxStreams replaces maxStreams below feature.LargeGroups. Release 0.7 pauses writes
-	// for about 0.1 s to split this many streams.
-	earlierMaxStreams = 250_000
 )
 
 // Size holds the amounts for which a group is split.
@@ -26,11 +20,11 @@ type Size struct {
 	Bytes      int64 // size of the streams' data
 }
 
-// excess describes the first amount that is above its threshold at a feature version, or returns
+// excess describes the first amount that is above its threshold, or returns
 // "".
-func (s Size) excess(featureVersion uint64) string {
+func (s Size) excess() string {
 	switch {
-	case s.Streams > maxStreams, s.Streams > earlierMaxStreams && featureVersion < feature.LargeGroups:
+	case s.Streams > maxStreams:
 		return fmt.Sprintf("it has %d streams", s.Streams)
 	case s.EntryBytes > maxEntryBytes:
 		return fmt.Sprintf("it has %d MiB of stream entries", s.EntryBytes>>20)
@@ -40,8 +34,8 @@ func (s Size) excess(featureVersion uint64) string {
 	return ""
 }
 
-// TooLarge reports whether an amount is above its threshold, from feature.LargeGroups on.
-func (s Size) TooLarge() bool { return s.excess(feature.LargeGroups) != "" }
+// TooLarge reports whether an amount is above its threshold.
+func (s Size) TooLarge() bool { return s.excess() != "" }
 
 // Near reports whether a group that had the size s has changed so little that a census of it still
 // holds. Each amount may differ by an eighth of itself or of its threshold, so the cost of censuses

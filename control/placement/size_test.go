@@ -5,7 +5,6 @@ import (
 
 	"ursula/control/membership"
 	"ursula/control/placement"
-	"ursula/core/base/feature"
 )
 
 const (
@@ -16,7 +15,7 @@ const (
 
 // sizeSplit sends the report of a node with one group to the planner, and returns the reason for a
 // split, or "".
-func sizeSplit(t *testing.T, featureVersion uint64, load placement.Load) (why string, status placement.Status) {
+func sizeSplit(t *testing.T, load placement.Load) (why string, status placement.Status) {
 	t.Helper()
 	encoded, err := placement.Report{Led: []placement.Led{{Term: 1, Settled: true, Voters: []string{"a"}, Load: load}}}.Encode()
 	if err != nil {
@@ -26,7 +25,7 @@ func sizeSplit(t *testing.T, featureVersion uint64, load placement.Load) (why st
 	if err != nil {
 		t.Fatal(err)
 	}
-	members := membership.List{Groups: 1, Decided: featureVersion, Members: []membership.Member{{ID: "a", State: membership.Active}}}
+	members := membership.List{Groups: 1, Members: []membership.Member{{ID: "a", State: membership.Active}}}
 	v := placement.Assemble(members, placement.Slots{Of: []int{1 << 16}}, nil, map[string]placement.Report{"a": report})
 	split, _ := placement.NextSplit(v.Input(1, true), placement.Placement{})
 	return split.Why, placement.Summarize(members, v)
@@ -60,7 +59,7 @@ func TestAGroupIsSplitForSizeOnlyIfThatDividesIt(t *testing.T) {
 		"objects shared with a sibling": {placement.Census{Streams: jobs(1, 999), Bytes: jobs(9, tib/2)}, false, ""},
 	} {
 		streams := c.census.Streams.Total
-		why, status := sizeSplit(t, feature.LargeGroups, placement.Load{Streams: streams, Bytes: 2 * tib, Verdict: c.census.Verdict(streams)})
+		why, status := sizeSplit(t, placement.Load{Streams: streams, Bytes: 2 * tib, Verdict: c.census.Verdict(streams)})
 		if key := status.Groups[0].DominantKey; (why != "") != c.split || key != c.key {
 			t.Errorf("%s: split because %q, dominant key %q", name, why, key)
 		}
@@ -70,23 +69,18 @@ func TestAGroupIsSplitForSizeOnlyIfThatDividesIt(t *testing.T) {
 	}
 }
 
-// Leaders of release 0.7 take no census.
-func TestASplitWaitsForACensusFromFeatureVersion7On(t *testing.T) {
-	for version, want := range map[uint64]string{feature.Workers: "it has 20000000 streams", feature.LargeGroups: ""} {
-		if why, _ := sizeSplit(t, version, placement.Load{Streams: 20_000_000}); why != want {
-			t.Errorf("feature version %d: split because %q, want %q", version, why, want)
-		}
+func TestASplitWaitsForACensus(t *testing.T) {
+	if why, _ := sizeSplit(t, placement.Load{Streams: 20_000_000}); why != "" {
+		t.Errorf("split because %q", why)
 	}
 }
 
-func TestTheEarlierThresholdHoldsBelowFeatureVersion7(t *testing.T) {
-	for version, threshold := range map[uint64]int64{feature.Workers: 250_000, feature.LargeGroups: maxStreams} {
-		for _, streams := range []int64{threshold, threshold + 1} {
-			why, status := sizeSplit(t, version, placement.Load{Streams: streams, Verdict: placement.Verdict{Spread: true}})
-			_, _, forecast := placement.Forecast(status.Input())
-			if want := streams > threshold; (why != "") != want || (len(forecast) > 0) != want {
-				t.Errorf("feature version %d, %d streams: split because %q, forecast %v", version, streams, why, forecast)
-			}
+func TestAGroupIsSplitAboveTheThresholdOfStreams(t *testing.T) {
+	for _, streams := range []int64{maxStreams, maxStreams + 1} {
+		why, status := sizeSplit(t, placement.Load{Streams: streams, Verdict: placement.Verdict{Spread: true}})
+		_, _, forecast := placement.Forecast(status.Input())
+		if want := streams > maxStreams; (why != "") != want || (len(forecast) > 0) != want {
+			t.Errorf("%d streams: split because %q, forecast %v", streams, why, forecast)
 		}
 	}
 }
@@ -104,7 +98,7 @@ func TestAYearOfStreamsEndsWithFewGroups(t *testing.T) {
 		{3, 192, 1000},  // with attributes
 		{192, 192, 140}, // release 0.7 has split them
 	} {
-		v := placement.Input{Replicas: 3, Shared: true, FeatureVersion: feature.LargeGroups}
+		v := placement.Input{Replicas: 3, Shared: true}
 		for _, id := range ids(3) {
 			v.Nodes = append(v.Nodes, placement.Node{ID: id, State: membership.Active, Ready: true})
 		}
@@ -130,7 +124,7 @@ func TestAYearOfStreamsEndsWithFewGroups(t *testing.T) {
 // Groups that are far below the thresholds still split for added nodes.
 func TestAddedNodesNeedNoCensus(t *testing.T) {
 	y := newYear(t, 3)
-	y.view.FeatureVersion, y.even = feature.LargeGroups, 2
+	y.even = 2
 	for g := range y.view.Groups {
 		y.view.Groups[g].Slots, y.view.Groups[g].KeepWhole = 1<<16/3, true
 	}

@@ -83,7 +83,7 @@ func (v Input) tooLarge(g GroupLoad) string {
 	if g.KeepWhole {
 		return ""
 	}
-	return Size{Streams: g.Streams, EntryBytes: g.EntryBytes, Bytes: g.Bytes}.excess(v.FeatureVersion)
+	return Size{Streams: g.Streams, EntryBytes: g.EntryBytes, Bytes: g.Bytes}.excess()
 }
 
 // tooFew returns a function that decides whether to split a group because the cluster has too few

@@ -4,7 +4,6 @@ import (
 	"slices"
 
 	"ursula/control/membership"
-	"ursula/core/base/feature"
 )
 
 // Member is the currently observed state of a node in the member list.
@@ -80,8 +79,6 @@ type View struct {
 	Groups    []Group
 	Placement Placement // the target of the moves
 	Splitting bool      // a split is in progress
-
-	FeatureVersion uint64 // the cluster's feature version
 }
 
 // wants reports whether the member should be a voter of the group. If the placement has no replica
@@ -171,7 +168,7 @@ func (v View) all(cond func(Group) bool) bool {
 // opposite order, the log of a group that this node leads could grow after the followers have
 // reported their positions. Followers that keep up would then appear to lag.
 func Assemble(r membership.List, slots Slots, own []Replica, reports map[string]Report) View {
-	v := View{Splitting: slots.splitting(), FeatureVersion: r.FeatureVersion()}
+	v := View{Splitting: slots.splitting()}
 	for _, m := range r.Members {
 		report, answered := reports[m.ID]
 		v.Members = append(v.Members, Member{
@@ -291,7 +288,7 @@ func (s Slots) of(group uint32) (slots int, into uint32) {
 // Input converts the view to the input of Plan. The arguments are the number of replicas per group,
 // and whether all members use the same object store.
 func (v View) Input(replicas int, shared bool) Input {
-	p := Input{Replicas: replicas, Shared: shared, Splitting: v.Splitting, FeatureVersion: v.FeatureVersion}
+	p := Input{Replicas: replicas, Shared: shared, Splitting: v.Splitting}
 	for _, m := range v.Members {
 		p.Nodes = append(p.Nodes, Node{
 			ID: m.ID, Zone: m.Zone, State: m.State, Ready: m.Reachable, Full: m.Health.Unfit != "", Gone: m.Gone,
@@ -310,7 +307,7 @@ func (v View) Input(replicas int, shared bool) Input {
 				Streams:     g.Load.Streams,
 				Appends:     g.Load.Appends,
 				EntryBytes:  g.Load.EntryBytes,
-				KeepWhole:   v.FeatureVersion >= feature.LargeGroups && !g.Load.Spread,
+				KeepWhole:   !g.Load.Spread,
 			}
 		}
 		p.Groups = append(p.Groups, load)
@@ -321,7 +318,7 @@ func (v View) Input(replicas int, shared bool) Input {
 // Input converts the status to the two arguments of Plan: the cluster state and the current
 // placement. Fields that a status does not contain, such as Input.PerNode, are left zero.
 func (s Status) Input() (Input, Placement) {
-	v := Input{Replicas: s.PerGroup, Shared: s.PerGroup > 0, FeatureVersion: s.FeatureVersion}
+	v := Input{Replicas: s.PerGroup, Shared: s.PerGroup > 0}
 	now := Placement{Version: s.Placement}
 	answers := map[string]bool{}
 	for _, m := range s.Members {

@@ -17,7 +17,6 @@ import (
 	"ursula/control/admin"
 	"ursula/control/placement"
 	"ursula/core/base/backoff"
-	"ursula/core/base/feature"
 	"ursula/core/cold/repair"
 	"ursula/core/cold/search"
 )
@@ -37,7 +36,6 @@ const (
 type Groups interface {
 	// Leader returns the id of a group's leader, or "" if none is known.
 	Leader(group uint32) string
-	FeatureVersion() uint64
 }
 
 // Peers connects a Router to the other members.
@@ -60,15 +58,6 @@ func NewRouter(self *Member, groups Groups, peers *Peers) *Router {
 	return &Router{self, groups, peers}
 }
 
-// supported fails until all members can take part. Older ones have no repairs, and cannot divide
-// ranges.
-func (r *Router) supported() error {
-	if r.peers != nil && r.groups.FeatureVersion() < feature.LargeGroups {
-		return fmt.Errorf("%w: the cluster's feature version is still %d, and rises shortly after the last upgrade", repair.ErrUnsupported, r.groups.FeatureVersion())
-	}
-	return nil
-}
-
 func (r *Router) member(id string) admin.RepairMember {
 	if r.peers == nil || id == r.self.id {
 		return r.self
@@ -78,9 +67,6 @@ func (r *Router) member(id string) admin.RepairMember {
 
 // atLeader calls do with the leader of a group.
 func atLeader[T any](r *Router, group uint32, do func(admin.RepairMember) (T, error)) (none T, err error) {
-	if err := r.supported(); err != nil {
-		return none, err
-	}
 	if r.peers == nil || int64(group) >= int64(r.self.Groups()) { // r.self refuses unknown groups
 		return do(r.self)
 	}
@@ -129,9 +115,6 @@ func (r *Router) askAll(ctx context.Context, members []placement.MemberStatus, l
 
 // Describe implements repair.Cluster.
 func (r *Router) Describe(ctx context.Context) (repair.Description, error) {
-	if err := r.supported(); err != nil {
-		return repair.Description{}, err
-	}
 	d, err := r.self.Describe(ctx)
 	if err != nil {
 		return d, err
@@ -142,21 +125,15 @@ func (r *Router) Describe(ctx context.Context) (repair.Description, error) {
 		theirs[i], err = m.Describe(ctx)
 		return err
 	})
-	for i, other := range theirs {
+	for _, other := range theirs {
 		d.Groups, d.Copies = max(d.Groups, other.Groups), append(d.Copies, other.Copies...)
 		d.Disks, d.Caches = append(d.Disks, other.Disks...), append(d.Caches, other.Caches...)
-		if other.Store.Shared() && len(other.Caches) == 0 {
-			d.HiddenCaches = append(d.HiddenCaches, others[i].ID)
-		}
 	}
 	return d, nil
 }
 
 // Check implements repair.Cluster.
 func (r *Router) Check(ctx context.Context, c repair.Check) ([]repair.Checked, error) {
-	if err := r.supported(); err != nil {
-		return nil, err
-	}
 	shared := r.self.stores.Location().Shared()
 	others := slices.DeleteFunc(r.others(), func(m placement.MemberStatus) bool { return m.Cold.Store != "" || shared && !m.Reachable })
 	theirs := make([][]repair.Checked, len(others))

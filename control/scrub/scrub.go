@@ -183,7 +183,7 @@ func (s *Service) step(r admin.ScrubRequest) admin.NodeScrub {
 				Forked:  admin.Sample(g.Forked),
 				Expired: admin.Sample(g.Expired),
 				Damaged: admin.Sample(g.Damaged),
-				Digests: new(admin.Sample(g.Digests)),
+				Digests: admin.Sample(g.Digests),
 			})
 		}
 		return status

@@ -60,8 +60,9 @@ func TestAnUnreadableItemStopsNoRepairOfAnother(t *testing.T) {
 					if err != nil || len(page.Objects) != 1 || page.Objects[0].Key != lost {
 						t.Fatalf("the group lacks %+v, %v; want %s", page.Objects, err, lost)
 					}
-					if !slices.Contains(page.Archived, bad) {
-						t.Errorf("a command of release 0.9 learns of %q, and not of %s", page.Archived, bad)
+					unchecked := slices.ContainsFunc(page.Unchecked, func(u repair.UncheckedObject) bool { return u.Key == bad })
+					if !unchecked && !slices.Contains(page.Archived, bad) {
+						t.Errorf("%s is neither among the archived %q nor among the unchecked %+v", bad, page.Archived, page.Unchecked)
 					}
 					onlyArchived := kind == objstore.ErrArchived && (item == "root's table" || item == "stream's object")
 					if (len(page.Unchecked) == 0) != onlyArchived {

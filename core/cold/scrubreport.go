@@ -18,8 +18,7 @@ type ScrubReport struct {
 
 	Forked  Sample // deleted or trimmed streams whose bytes are kept for their forks
 	Expired Sample // expired streams whose bytes are kept until their grace period ends
-	// Digests lists the streams whose SHA-256 state keeps trimmed bytes, which some member's
-	// release cannot remove.
+	// Digests lists the streams whose SHA-256 state still keeps trimmed bytes.
 	Digests Sample
 	// Damaged lists the keys of objects that cannot be read, and so cannot be rewritten without the
 	// deleted bytes.
@@ -74,7 +73,7 @@ func (r *ScrubReport) describeObjects(state *stream.Snapshot, unreadable map[uin
 	}
 }
 
-// describeHold records a hold. Earlier releases of ctl know only Damaged.
+// describeHold records a hold, and names its cause in Damaged if that is empty.
 func (r *ScrubReport) describeHold(missing []string) {
 	r.Held = true
 	if r.Damaged.Count == 0 {

@@ -114,7 +114,6 @@ func oldVersions(nodes []admin.NodeScrub) string {
 // scrubHolders describes everything that still holds deleted bytes, one line each.
 func scrubHolders(r *admin.ScrubResult) (lines []string) {
 	var forked, expired, damaged, digests admin.Sample
-	unchecked := 0
 	var backups, stores []string
 	for _, g := range r.Groups {
 		if !g.Done {
@@ -125,20 +124,13 @@ func scrubHolders(r *admin.ScrubResult) (lines []string) {
 		}
 		forked, expired, damaged = joinSamples(forked, g.Forked), joinSamples(expired, g.Expired), joinSamples(damaged, g.Damaged)
 		backups = append(backups, g.Backups...)
-		if g.Digests != nil {
-			digests = joinSamples(digests, *g.Digests)
-		} else if g.Done {
-			unchecked++
-		}
+		digests = joinSamples(digests, g.Digests)
 	}
 	lines = appendSample(lines, "forks of deleted or trimmed streams", forked)
 	lines = append(lines, pinningForks(r.Nodes)...)
 	lines = appendSample(lines, "expired streams in their grace period", expired)
 	lines = appendSample(lines, "damaged or missing objects, which cannot be rewritten", damaged)
-	lines = appendSample(lines, "digests of trimmed streams, until all nodes are upgraded", digests)
-	if unchecked > 0 {
-		lines = append(lines, fmt.Sprintf("digests of trimmed streams in %d of %d groups, whose leaders run 0.3", unchecked, len(r.Groups)))
-	}
+	lines = appendSample(lines, "digests of trimmed streams", digests)
 	for _, name := range slices.Compact(slices.Sorted(slices.Values(backups))) {
 		lines = append(lines, "backup "+strconv.Quote(name))
 	}

@@ -9,14 +9,13 @@ import (
 )
 
 func TestAScrubSucceedsOnlyIfNoDigestHasTrimmedBytes(t *testing.T) {
-	for want, digests := range map[string]*admin.Sample{
-		"No file of a node":                    {},
-		`until all nodes are upgraded: "v1/a"`: {Count: 1, Names: []string{"v1/a"}},
-		"1 of 1 groups, whose leaders run 0.3": nil,
+	for want, digests := range map[string]admin.Sample{
+		"No file of a node":                  {},
+		`digests of trimmed streams: "v1/a"`: {Count: 1, Names: []string{"v1/a"}},
 	} {
 		var out strings.Builder
 		err := printScrub(&out, &admin.ScrubResult{Groups: []admin.GroupScrub{{Done: true, Digests: digests}}})
-		if clean := digests != nil && digests.Count == 0; !strings.Contains(out.String(), want) || clean != (err == nil) {
+		if clean := digests.Count == 0; !strings.Contains(out.String(), want) || clean != (err == nil) {
 			t.Errorf("%q, %v; want %q", &out, err, want)
 		}
 	}

@@ -61,15 +61,14 @@ func (r records) setsUnneeded() bool {
 
 // reconcileSplits requests the next split if one is due, because a group is too large or the nodes
 // need more groups. The request is recorded in the slot map, which assigns slots to groups. The
-// group's leader finds the request there and performs the split. No split is requested while some
-// member runs a release that does not support splits.
+// group's leader finds the request there and performs the split.
 func (k *Reconciler) reconcileSplits(ctx context.Context, r records, v placement.View) (progress bool) {
 	input := v.Input(r.list.Replicas(), r.list.Shared())
 	if k.PerNode != nil {
 		input.PerNode = k.PerNode()
 	}
 	split, due := placement.NextSplit(input, r.placement)
-	if !due || !r.list.Divisible() {
+	if !due {
 		return false
 	}
 	ctx, cancel := context.WithTimeout(ctx, 10*k.Timeout)

@@ -80,33 +80,6 @@ func TestAGrowingClusterSplitsItsGroups(t *testing.T) {
 	}
 }
 
-// While a member has an earlier version, no group splits.
-func TestGroupsWaitForTheUpgradeOfAllMembers(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		w := sharing(t, 3)
-		w.slots = []int{64, 64, 64}
-		splits := false
-		all := w.traits
-		w.traits = func(id string) membership.Traits {
-			traits := all(id)
-			traits.Splits = splits || id != "1"
-			return traits
-		}
-		w.start("1")
-		w.await("the first list", w.settled("1"))
-		w.joins("2", "3", "4", "5")
-		w.await("groups on three of five nodes", w.spread("1", "2", "3", "4", "5"))
-		time.Sleep(time.Minute)
-		w.mu.Lock()
-		if len(w.groups) != 3 {
-			t.Errorf("%d groups", len(w.groups))
-		}
-		splits = true
-		w.mu.Unlock()
-		w.await("more groups", func() bool { return len(w.groups) == 25 })
-	})
-}
-
 // A split that was planned before a store migration may complete during it.
 func TestAGroupThatSplitsDuringAStoreMigrationIsPlaced(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {

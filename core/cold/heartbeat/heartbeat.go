@@ -18,7 +18,6 @@ import (
 	"time"
 
 	"ursula/core/base/ask"
-	"ursula/core/base/feature"
 	"ursula/core/base/rpc"
 	"ursula/core/cold/manifest"
 	"ursula/core/objstore"
@@ -73,7 +72,7 @@ type Reporter struct {
 	Term func() uint64  // the term in which this node leads group 0, or 0
 
 	// FeatureVersion returns the cluster's feature version, or an error while it is not known. No
-	// heartbeat is written then: with too low a version, readers would ignore buckets' settings.
+	// heartbeat is written then: with too low a version, readers could misread the store.
 	FeatureVersion func() (uint64, error)
 
 	// Buckets returns the value for manifest.Heartbeat.Buckets, or nil if it is not known.
@@ -156,10 +155,7 @@ func (r *Reporter) write(ctx context.Context, w *manifest.HeartbeatWriter, term 
 	groups := r.collect(ctx)
 	ctx, cancel := context.WithTimeout(ctx, manifest.HeartbeatTimeout)
 	defer cancel()
-	w.FeatureVersion = version
-	if w.FeatureVersion >= feature.Applications {
-		w.Buckets = r.Buckets()
-	}
+	w.FeatureVersion, w.Buckets = version, r.Buckets()
 	return w.Write(ctx, term, groups, asked)
 }
 

@@ -65,8 +65,8 @@ type Cluster interface {
 var (
 	// ErrRefused says that a request is invalid or unsafe, and has changed nothing.
 	ErrRefused = errors.New("the repair is refused")
-	// ErrUnsupported says that a server is too old.
-	ErrUnsupported = errors.New("a repair needs release 0.8 or later on all nodes")
+	// ErrUnsupported says that a server has no routes for repairs.
+	ErrUnsupported = errors.New("the server does not serve repairs")
 )
 
 // Limits of a request, in bytes.
@@ -96,10 +96,8 @@ type Description struct {
 	// Copies are the other places in which nodes may have objects: their own disks, and their
 	// former stores.
 	Copies []Copy `json:"copies,omitempty"`
-	// Caches has the nodes whose cache is a Copy with CacheURL. HiddenCaches has those whose
-	// release does not offer it.
-	Caches       []string `json:"caches,omitempty"`
-	HiddenCaches []string `json:"hidden_caches,omitempty"`
+	// Caches has the nodes whose cache is a Copy with CacheURL.
+	Caches []string `json:"caches,omitempty"`
 	// Unreachable has the members that did not answer, so that their copies are not listed.
 	Unreachable []string `json:"unreachable,omitempty"`
 }
@@ -138,8 +136,7 @@ type ObjectPage struct {
 	// intact.
 	Needed []string `json:"needed,omitempty"`
 	// Archived has the first keys of the needed objects that are in an archive. They are not among
-	// Objects, because nothing may replace them. It also has the keys of Unchecked, so that a
-	// command of release 0.9, which ignores that field, reports no success.
+	// Objects, because nothing may replace them.
 	Archived []string `json:"archived,omitempty"`
 	// Unchecked has the first of the other things that the leader could not read.
 	Unchecked []UncheckedObject `json:"unchecked,omitempty"`
@@ -169,7 +166,7 @@ type Object struct {
 	Root    bool     `json:"root,omitempty"`
 	Backups []string `json:"backups,omitempty"` // names
 	// Hides means that the object has tables of a backup, whose further needs are unknown until
-	// the object is back. Release 0.9 does not set it.
+	// the object is back.
 	Hides bool `json:"hides,omitempty"`
 }
 

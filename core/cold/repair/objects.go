@@ -120,7 +120,7 @@ func (g *group) eachObjectPage(ctx context.Context, visit func(*ObjectPage) erro
 // reportUnreadable reports what the leader could not read, once for each key.
 func (g *group) reportUnreadable(page *ObjectPage) {
 	var events []Event
-	for _, u := range page.Unchecked { // first, because Archived repeats their keys
+	for _, u := range page.Unchecked { // first, because release 0.10 repeats their keys in Archived
 		e := Event{Kind: Unchecked, Key: u.Key, Err: errors.New(u.Reason)}
 		if u.Backup != "" {
 			e.Backups = []string{u.Backup}

@@ -431,28 +431,6 @@ func TestOnlyNeededBytesReturnFromACache(t *testing.T) {
 	}
 }
 
-func TestTheCachesOfRelease08AreNotSearched(t *testing.T) {
-	inS3 := objstore.Location{URL: "s3://bucket"}
-	for want, d := range map[string]repair.Description{
-		"[the cache of node 2]":            {Store: inS3, Caches: []string{"1"}, HiddenCaches: []string{"2"}},
-		"[the cache of each node --admin]": {Store: inS3}, // upgraded nodes would offer theirs
-		"[]":                               {},
-	} {
-		var got []string
-		for _, s := range repair.CachesOf(nil, d) {
-			if s.Err == nil {
-				continue
-			}
-			if got = append(got, s.Name); strings.Contains(s.Err.Error(), "--admin") {
-				got = append(got, "--admin")
-			}
-		}
-		if fmt.Sprint(got) != want {
-			t.Errorf("%v, want %s", got, want)
-		}
-	}
-}
-
 // After a rollback, release 0.6 used keys again. The stream has no digest that would refute the
 // other history's bytes.
 func TestNoRangeIsTakenFromAnotherObjectOfTheSameKey(t *testing.T) {

@@ -37,11 +37,7 @@ type Source struct {
 // archived or denied objects do not count.
 const maxFailures = 16
 
-var (
-	errUnreachable = errors.New("it does not answer")
-	errHiddenCache = errors.New("release 0.8 does not let a repair read it")
-	errOldNode     = errors.New("the node that answered runs release 0.8; if others are upgraded, give --admin one of those")
-)
+var errUnreachable = errors.New("it does not answer")
 
 // CachesOf returns the nodes' caches as sources. They belong after the stores, whose copies are
 // whole.
@@ -49,12 +45,6 @@ func CachesOf(c Cluster, d Description) (all []Source) {
 	for _, node := range d.Caches {
 		store := StoreOf(c, &Copy{Node: node, Store: objstore.Location{URL: CacheURL}})
 		all = append(all, Source{Name: cacheName(node), Stores: []objstore.Store{store}, Own: true, Cache: true})
-	}
-	for _, node := range d.HiddenCaches {
-		all = append(all, Source{Name: cacheName(node), Err: errHiddenCache})
-	}
-	if d.Store.Shared() && len(d.Caches) == 0 { // the node that answers knows of no caches
-		all = append(all, Source{Name: "the cache of each node", Err: errOldNode})
 	}
 	return all
 }

@@ -49,7 +49,7 @@ func (l fullLog) DeleteRange(from, to uint64) error {
 	return l.LogStore.DeleteRange(from, to)
 }
 
-// Its rejection looks like that of a follower of release 0.4 with a compacted log, so Raft's
+// The rejected entries do not extend its log, so Raft's
 // backoff applies (see follower.try).
 func TestAFollowerThatCouldNotTruncateCatchesUpAfterRaftsBackoff(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {

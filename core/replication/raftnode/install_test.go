@@ -13,9 +13,7 @@ import (
 
 	"github.com/hashicorp/raft"
 
-	"ursula/core/replication/raftgroup"
 	"ursula/core/replication/raftgroup/enginetest"
-	"ursula/core/replication/raftgroup/rafttest"
 )
 
 // A snapshot that was overtaken by entries on its way changes nothing: what the
@@ -158,23 +156,13 @@ func TestALeaderReplacesTheOnlyEntryAfterASnapshot(t *testing.T) {
 	})
 }
 
-// unrevised is the transport of a release that passes AppendEntries requests to Raft as they are.
-type unrevised struct{ *rafttest.Transport }
-
-func (unrevised) ReviseRequests(func(any) any) {}
-
-// A follower of release 0.4 has got a snapshot from a former leader that goes further than the
-// leader's, and nothing of what leads there: it refuses the leader's, and what the leader sends
-// behind that does not continue what it has. The leader takes a new one.
-func TestASnapshotIsTakenAnewForWhoHasALaterOne(t *testing.T) {
+// A follower has installed a former leader's snapshot, which ends after that of the present leader.
+func TestAFollowerWithALaterSnapshotCatchesUp(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := enginetest.NewTrailing(t, 1, "a", "b", "c")
 		c.Create()
 		id, leader := c.Leader()
 		former, away := c.Others(id)[0], c.Others(id)[1]
-		c.Stop(away)
-		c.Nodes[away].Wrap = func(t *rafttest.Transport) raftgroup.Transport { return unrevised{t} }
-		c.Restart(away)
 		c.Net.Cut(func(from, to string) bool {
 			return from != "elsewhere" && to != "elsewhere" && (from == away || to == away)
 		})
@@ -199,6 +187,40 @@ func TestASnapshotIsTakenAnewForWhoHasALaterOne(t *testing.T) {
 		enginetest.Propose(t, leader, *enginetest.Appended("v1/a", "z"))
 		c.Agree(strings.Repeat("x", 20) + strings.Repeat("y", 20) + "z")
 		c.Close()
+	})
+}
+
+// damagedSnapshot is a store in which one snapshot cannot be opened.
+type damagedSnapshot struct {
+	raft.SnapshotStore
+	id *atomic.Value
+}
+
+func (s damagedSnapshot) Open(id string) (*raft.SnapshotMeta, io.ReadCloser, error) {
+	if s.id.Load() == id {
+		return nil, nil, errors.New("damaged")
+	}
+	return s.SnapshotStore.Open(id)
+}
+
+// The leader commits with the other follower, so it does not resign.
+func TestALeaderReplacesASnapshotThatItCannotSend(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := enginetest.NewTrailing(t, 1, "a", "b", "c")
+		defer c.Close()
+		c.Create()
+		var damaged atomic.Value
+		c.Stop("a")
+		c.Nodes["a"].Options.Snapshots = damagedSnapshot{c.Nodes["a"].Options.Snapshots, &damaged}
+		leader := c.Restart("a")
+		c.Take("a")
+		c.Stop("c")
+		appendMany(t, leader, 20)
+		c.Compact("a")
+		meta, _ := newestOf(c, "a")
+		damaged.Store(meta.ID)
+		appendMany(t, leader, 1)
+		wantApplied(t, c.Restart("c"), leader.Applied(), time.Minute)
 	})
 }
 

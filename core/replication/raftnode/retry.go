@@ -40,9 +40,9 @@ func (f follower) requestAfter(previous End) *raft.AppendEntriesRequest {
 }
 
 // try sends a request once, and reports whether Raft can act on the response: a success, a mismatch
-// of the logs, a later term, or a rejection of entries that do not extend the follower's log, which
-// release 0.4 sends if it has compacted them. Any other rejection means that the follower could not
-// store the entries.
+// of the logs, a later term, or a rejection of entries that do not extend the follower's log, as
+// when it cannot truncate that log. Any other rejection means that the follower could not store the
+// entries.
 func (f follower) try(request *raft.AppendEntriesRequest, response *raft.AppendEntriesResponse) bool {
 	err := f.transport.send(f.id, f.address, request, response)
 	return err == nil && (response.Success || response.NoRetryBackoff || response.Term > f.term || response.LastLog >= endOf(request).Index)

@@ -57,10 +57,9 @@ func wantApplied(t *testing.T, e *raftgroup.Engine, index uint64, limit time.Dur
 	}
 }
 
-// A follower of release 0.4 installs a snapshot, stores the next entries, and compacts them while
-// its response is lost. It still knows the snapshot's last entry but not the next one, so it
-// rejects the repetition without NoRetryBackoff.
-func TestAnOldFollowerThatCompactedUnacknowledgedEntriesCatchesUp(t *testing.T) {
+// A follower installs a snapshot, stores the next entries, and compacts them while
+// its response is lost. It still knows the snapshot's last entry but not the next one.
+func TestAFollowerThatCompactedUnacknowledgedEntriesCatchesUp(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := enginetest.NewTrailing(t, 1, "a", "b", "c")
 		defer c.Close()
@@ -79,7 +78,6 @@ func TestAnOldFollowerThatCompactedUnacknowledgedEntriesCatchesUp(t *testing.T) 
 		c.Compact("a")
 		appendMany(t, leader, 20)
 		armed.Store(true)
-		c.Nodes["c"].Wrap = func(t *rafttest.Transport) raftgroup.Transport { return unrevised{t} }
 		follower := c.Restart("c")
 		time.Sleep(20 * time.Second)
 		appendMany(t, leader, 1)

@@ -81,16 +81,8 @@ func (w *snapshotStore) setSender(r *raft.Raft) {
 // is that the leader has sent the snapshot more times than it has followers. renew is called
 // whenever Raft opens a snapshot, usually to send it. That send still uses the old snapshot.
 //
-// A follower of release 0.4 or earlier, which lacks Node.skipCompacted, gets stuck like this:
-//  1. It already has a later snapshot, from a former leader. So it does not install this leader's
-//     snapshot.
-//  2. The leader goes on to send the entries after its own snapshot. That request names the
-//     snapshot's last entry as the previous entry.
-//  3. The follower's log no longer has that entry, so the follower rejects the request. The leader
-//     then sends the same snapshot again.
-//
-// New snapshots resolve this, because eventually one of them is at least as recent as the
-// follower's.
+// A damaged snapshot is replaced in this way. A leader that still commits would otherwise keep it
+// until the next compaction, and leave the follower behind (see Node.cannotSend).
 func (w *snapshotStore) renew(id string) {
 	w.mu.Lock()
 	r := w.sender

@@ -23,11 +23,8 @@ func (n *Node) Objects(ctx context.Context, q repair.Query) (repair.ObjectPage, 
 	}
 	page := repair.ObjectPage{Objects: []repair.Object{}, RootLost: s.needs.RootLost, Needed: s.needed}
 	if q.After == "" {
-		page.Archived = slices.Clone(s.archived[:min(len(s.archived), pageSize)])
+		page.Archived = s.archived[:min(len(s.archived), pageSize)]
 		page.Unchecked = s.unchecked[:min(len(s.unchecked), pageSize)]
-		for _, u := range page.Unchecked {
-			page.Archived = append(page.Archived, u.Key)
-		}
 	}
 	first, _ := slices.BinarySearch(s.keys, q.After)
 	keys := s.keys[first:]
