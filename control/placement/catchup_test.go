@@ -8,7 +8,7 @@ import (
 )
 
 // Node 1 leads, has committed index 100 at the poll, and is far ahead by the recheck. The cases are
-// what node 3 sends. Without "x", they are also the reports of earlier releases.
+// what node 3 sends.
 func TestWhoHasCaughtUp(t *testing.T) {
 	const level, short = `"logs":[{"g":0,"l":100,"a":99}]`, `"logs":[{"g":0,"l":99,"a":99}]`
 	for name, c := range map[string]struct {
@@ -93,7 +93,7 @@ func TestAGroupDoesNotDependOnAnUnfitVoter(t *testing.T) {
 	}
 }
 
-// The texts are those that members send since release 0.6. All logs are level, and an earlier poll
+// The texts are those that members send. All logs are level, and an earlier poll
 // showed a warning.
 func TestOnlyAVoterThatRefusesEntriesBlocksARollout(t *testing.T) {
 	const warning = "disk pressure: the disk has 300 MiB free; it leads again at 768 MiB"

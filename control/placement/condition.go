@@ -5,8 +5,7 @@ import (
 	"fmt"
 )
 
-// Condition is the part of Health that concerns the node itself. The zero value is healthy, and is
-// what releases up to 0.4 report.
+// Condition is the part of Health that concerns the node itself. The zero value is healthy.
 type Condition struct {
 	// DiskStall is for how many seconds a disk operation has been, or has just been, unfinished. It
 	// is 0 for short stalls.
@@ -21,7 +20,7 @@ type Condition struct {
 	// Unreliable.
 	Probation bool `json:"probation,omitempty"`
 	// Unreliable says how it has failed to take or keep leaderships, while it is on probation for
-	// that. Release 0.5 ignores it.
+	// that.
 	Unreliable string `json:"unreliable,omitempty"`
 }
 

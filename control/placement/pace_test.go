@@ -8,7 +8,7 @@ import (
 )
 
 // Node 3 trails in every poll. The functions give the group's committed index and the end of node
-// 3's log, by second. Its reports have only fields that release 0.7 sends.
+// 3's log, by second.
 func TestWhichSlowMemberKeepsUp(t *testing.T) {
 	steady := func(s uint64) uint64 { return 1000 + 100*s }
 	near := func(s uint64) uint64 { return steady(s) - 75 }

@@ -34,7 +34,7 @@ func (unlisted) Delete(context.Context, string) error { return nil }
 type pushTarget struct{ objstore.Store }
 
 // Put implements objstore.Store. An object that exists is not written again. A cold object is
-// verified first: a sender of release 0.3 has read it back from its own store, and a migration
+// verified first: a migration
 // takes any object of the right size for a good copy.
 func (p pushTarget) Put(ctx context.Context, key string, parts ...[]byte) error {
 	if _, err := p.Stat(ctx, key); err == nil {

@@ -121,8 +121,7 @@ type bootstrapForm struct {
 	lines bool // send JSON messages as the lines of one part
 }
 
-// parseBootstrapForm reads two parameters. Earlier releases ignore an unknown parameter but refuse
-// an unknown value, so a client can ask any server for both.
+// parseBootstrapForm reads the parameters that select the compression and the layout of messages.
 func parseBootstrapForm(query url.Values) (bootstrapForm, error) {
 	gzip, formatErr := hasOption(query, formatParameter, "gzip")
 	lines, messagesErr := hasOption(query, messagesParameter, "lines")

@@ -23,8 +23,7 @@ const (
 	// metadataWait is how long a replica waits before it answers that nothing has changed: it may
 	// have left the group.
 	metadataWait = 2 * time.Second
-	// metadataTimeout is the timeout for the answer of another node: earlier versions wait for 10
-	// s.
+	// metadataTimeout is the timeout for the answer of another node.
 	metadataTimeout = 12 * time.Second
 	metadataPause   = 250 * time.Millisecond // pause after a failure
 )

@@ -76,10 +76,7 @@ func (n Name) IsFold() bool { return strings.HasSuffix(string(n), foldSuffix) }
 // forkCopySuffix is appended to a fork's name, to name the internal stream that holds the fork's
 // copy of its inherited bytes.
 //
-// The leading slash is for edge servers of release 0.2. The copy must have the same slot as its
-// fork, but those edges compute the slot without stripping the suffix. Outside the built-in bucket,
-// a slot depends only on the bucket and the first path segment. The slash keeps the suffix out of
-// that segment, so those edges still get the right slot.
+// The suffix is stored, so it must not change. The copy has the same slot as its fork.
 const forkCopySuffix = "/\x00copy"
 
 func (n Name) forkCopy() Name { return n + forkCopySuffix }

@@ -125,10 +125,6 @@ const MigratedFloor = 1 << 48
 // Normally that digit is ignored. But a token whose first half is zero may be a legacy offset. Its
 // second half is then a position, and every digit of it matters. So ParseOffset saves the digit for
 // such tokens only.
-//
-// A node of an earlier release may receive an Offset with a saved digit. That is harmless, because
-// the digit is saved only if Offset.Position is 0. Such a node then does not use
-// Offset.Incarnation, except to forward it unchanged.
 const lastDigitShift = 56
 
 // LegacyHistory returns the OffsetHistory of a stream whose offsets all have the format of release

@@ -100,9 +100,8 @@ type Info struct {
 }
 
 // ErrTooManyTemporaryProducers means that a stream has reached its limit of temporary producers. It
-// wraps ErrTooManyProducers, and the two errors share one error code between nodes. So edges of
-// release 0.3 see only ErrTooManyProducers. Later edges recognise this error by its text, which
-// therefore must not change.
+// wraps ErrTooManyProducers, and the two errors share one error code between nodes. Edges recognise
+// this error by its text, which therefore must not change.
 var ErrTooManyTemporaryProducers = fmt.Errorf("too many temporary producers: %w", ErrTooManyProducers)
 
 // Errors of commands and lookups. A refused command changes nothing, with two exceptions: it may
@@ -140,7 +139,7 @@ var (
 // ErrIncompleteFork means that the stream is a fork that is still being created. It wraps
 // ErrNotFound.
 //
-// It has no error code of its own, because earlier releases refuse unknown codes. A node sends it
+// It has no error code of its own. A node sends it
 // with the code of ErrNotFound, and the receiver recognises it by its text.
 var ErrIncompleteFork = fmt.Errorf("%w: a fork of this name is being created", ErrNotFound)
 

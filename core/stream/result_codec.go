@@ -260,7 +260,7 @@ const (
 	infoDigest
 	infoAttributes
 	infoIdentity
-	infoTouched // sent only if the receiver asked for it, because release 0.3 cannot read it
+	infoTouched // sent only if the receiver asked for it
 )
 
 func (d *Decoder) info() *Info {

@@ -105,9 +105,8 @@ func (s *state) appendLists(dst []byte) []byte {
 // appendRefs encodes the list of the stream's inline references. Two optional elements precede
 // them: the stream's identity, and the number of its reference rows.
 //
-// These are in the list for compatibility. Edge servers and Lambda functions of earlier releases
-// also decode the stream entries of checkpoints, and would refuse an entry with a new field. They
-// take the number for a reference, and so still know that the stream has forks.
+// The stored format has them in this list, because readers of the releases before their
+// introduction refused an entry with a new field.
 func (s *state) appendRefs(dst []byte) []byte {
 	identity, rows := s.storedIdentity(), s.readExtra().refRows
 	dst = binary.AppendUvarint(dst, uint64(len(s.refs()))+flagIf(identity != "", 1)+flagIf(rows > 0, 1))

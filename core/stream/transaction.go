@@ -45,8 +45,7 @@ func (m *Machine) transact(c *Command, events []Event) (Result, []Event) {
 // the result of each append. In a retry of an earlier transaction, all appends would be duplicates.
 // So a mixed transaction is not a retry, and applying only its new appends would break atomicity.
 //
-// The error wraps ErrSequence. A new kind of error would need a new wire code, which edges of
-// release 0.2 could not decode.
+// The error wraps ErrSequence.
 func checkRepeats(parts []Result) error {
 	repeat := slices.IndexFunc(parts, func(r Result) bool { return r.Duplicate })
 	fresh := slices.IndexFunc(parts, func(r Result) bool { return !r.Duplicate })

@@ -108,7 +108,7 @@ func oldVersions(nodes []admin.NodeScrub) string {
 		return ""
 	}
 	return fmt.Sprintf("warning: if the store is an S3 bucket with versioning, old versions hold the deleted bytes. "+
-		"The nodes %v cannot tell: they run an earlier release, or the store did not answer.\n", unsure)
+		"The nodes %v cannot tell: the store did not answer.\n", unsure)
 }
 
 // scrubHolders describes everything that still holds deleted bytes, one line each.

@@ -252,7 +252,7 @@ func (s *state) stalledAlone() bool {
 
 // outpaces reports whether a peer can work while this node's disk has such a stall.
 func (s *state) outpaces(p *peer, stall time.Duration) bool {
-	if s.ticks >= p.expires { // it may run an earlier release
+	if s.ticks >= p.expires { // its vitals are too old to compare
 		return p.connected && stall >= absoluteStall
 	}
 	return p.connected && stallRatio*p.vitals.Stall < stall

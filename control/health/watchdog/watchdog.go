@@ -120,7 +120,7 @@ func (w *Watchdog) Volume() placement.Volume {
 }
 
 // Review completes the health that a peer has reported. A peer cannot know that it keeps
-// restarting, and one that has just started or runs release 0.5 does not know the verdict of this
+// restarting, and one that has just started does not know the verdict of this
 // node.
 func (w *Watchdog) Review(peer string, reported placement.Health) placement.Health {
 	w.mu.Lock()

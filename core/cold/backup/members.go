@@ -13,8 +13,7 @@ import (
 )
 
 const (
-	// membersKey is the metadata entry of firstGroup with the members' last known schedules. It is
-	// not part of the record, because a leader of release 0.9 would drop it from there.
+	// membersKey is the metadata entry of firstGroup with the members' last known schedules.
 	membersKey    = "cluster/backup-members"
 	membersFormat = 1
 
@@ -70,7 +69,7 @@ func (s *Scheduler) noteAbsent(members []Member, known map[string]storedSchedule
 }
 
 // shareSchedules stores the schedules that this node knows of, and returns those of all members.
-// Followers call it too, because the leader may have no schedule, or be of release 0.9.
+// Followers call it too, because the leader may have no schedule.
 //
 // After an error, the result may lack schedules, so it must not decide a deletion.
 func (s *Scheduler) shareSchedules(ctx context.Context) (retention, error) {

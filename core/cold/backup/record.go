@@ -21,7 +21,7 @@ const (
 // record is the replicated state of a Scheduler: the backups that the schedule owns, and when the
 // next one is due. The type retention decides which of them are deleted, and has an example.
 //
-// A leader of release 0.9 rewrites the record without the fields that it does not know, so new
+// A leader rewrites the record without the fields that it does not know, so new
 // state needs an entry of its own, like membersKey.
 type record struct {
 	Format int `json:"format"`

@@ -31,9 +31,8 @@ type StoreIdentity struct {
 	// Parent is set if this store's streams were restored or recovered from another store. It is
 	// the ID (the Store field) of that other store.
 	Parent string `json:"parent,omitempty"`
-	// Compress permits compression: with --cold-compress auto, nodes compress the objects in this
-	// store only if it is true. It is false only if release 0.2 created the identity. Such a store
-	// may still have readers that run 0.2, which cannot read compressed objects.
+	// Compress is false only if release 0.2 created the identity. Only release 0.10 and earlier
+	// read it: with --cold-compress auto, they compress only if it is true.
 	Compress bool `json:"compress,omitempty"`
 	// Copy is true for a store that only holds backups copied from another store. A cluster may be
 	// restored from such a store, but must not otherwise use it. Even the cluster that wrote the

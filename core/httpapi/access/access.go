@@ -7,7 +7,7 @@
 // because only servers of the cluster can call it.
 //
 // A subscription request is proxied with the client's headers, and the serving node checks the
-// names in its body again, because servers up to release 0.6 leave that check to it.
+// names in its body again, so that access does not depend on the proxying server alone.
 //
 // The policy is not asked for CORS preflights, the greeting at "/", /healthz and /readyz: their
 // clients send no credentials, and the responses reveal no stream.

@@ -109,7 +109,7 @@ const statusAnswer = 255
 
 // statusOf returns the index of err in wireErrors, or 0 if it is not listed there.
 func statusOf(err error) byte {
-	if errors.Is(err, formats.ErrNewer) { // earlier releases would not know a status of its own
+	if errors.Is(err, formats.ErrNewer) { // it has no status of its own
 		err = store.ErrUnavailable
 	}
 	for status, known := range wireErrors() {

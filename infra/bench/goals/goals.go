@@ -129,7 +129,6 @@ func replays() []Goal {
 		{What: "waves at the edge, a new stream's first token", Of: of("first-token", "edge", "waves"), Zero: true},
 		{What: "one replay of 200 MB", Of: of("large", "node", "rate"), AtLeast: true, Bound: 180},
 		{What: "the same if the processes were four times as fast", Of: of("large-slowed", "node", "rate")},
-		// Release 0.7 needs 28 requests.
 		{What: "requests of that replay", Of: of("large", "node", "requests"), Bound: 30},
 		{What: "the same after eight abandoned downloads", Of: of("abandoned", "node", "requests"), Factor: 1.1, Baseline: of("large", "node", "requests")},
 		{What: "16 replays at once, bytes fetched / bytes read", Of: of("crowd", "node", "fetched / read"), Bound: 1.1},

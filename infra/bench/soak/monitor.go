@@ -30,8 +30,7 @@ const (
 	workSeconds = "ursula_background_seconds_total"
 )
 
-// monitor polls the nodes during the second window. It needs only the metrics and files of release
-// 0.4.
+// monitor polls the nodes during the second window.
 type monitor struct {
 	admins  []string
 	dir     string

@@ -18,7 +18,7 @@ import (
 	"ursula/core/objstore/peerstore"
 )
 
-// unreportedHeader carries objstore.Unreported. Releases up to 0.8 ignore it.
+// unreportedHeader carries objstore.Unreported.
 const unreportedHeader = "Ursula-Unreported"
 
 // DefaultReceivers is how many objects a server receives at a time by default.

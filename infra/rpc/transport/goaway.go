@@ -9,8 +9,7 @@ import (
 )
 
 const (
-	// goAwayID is the id of the answer that asks a peer to send no more calls. No call has it, so
-	// releases up to 0.5 drop that answer as a late one.
+	// goAwayID is the id of the answer that asks a peer to send no more calls. No call has it.
 	goAwayID = 0
 	// goAwayTimeout limits the wait for peers that have long calls in progress, are silent, or
 	// ignore the request.

@@ -9,8 +9,7 @@ import (
 )
 
 const (
-	// windowCalls is less than the peer admits. The rest is for calls with priority, also at
-	// releases up to 0.6, where all methods share maxCalls.
+	// windowCalls is less than the peer admits. The rest is for calls with priority.
 	windowCalls = maxCalls - 32
 	// windowTimeout limits the wait for a slot.
 	windowTimeout = 2 * time.Second

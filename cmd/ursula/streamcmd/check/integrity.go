@@ -92,8 +92,8 @@ func (c *checker) documents(ctx context.Context, s *client.Stream) error {
 	if refusal, ok := errors.AsType[*client.Error](err); ok && refusal.Status < 500 || errors.Is(err, client.ErrUnconfirmed) {
 		return warning("Documents will not work at this URL. They need the routes __ds/bootstrap/NAME and __ds/snapshot/NAME below /v1/stream/ or a bucket's root.")
 	}
-	if err == nil && !c.identified { // a warning, because an old server sends none
-		return warning("Stream-Identity is missing, so clients cannot recognize a recreated stream by it. Forward all Stream-* headers, or upgrade servers older than 0.4.")
+	if err == nil && !c.identified { // a warning, because streams work without it
+		return warning("Stream-Identity is missing, so clients cannot recognize a recreated stream by it. Forward all Stream-* headers.")
 	}
 	return err
 }

@@ -20,7 +20,7 @@ import (
 type head struct {
 	client.Info
 	of          *endpoint
-	extended    bool   // the server has attributes, and shows what it retains. Release 0.2 does not
+	extended    bool   // the server has attributes, and shows what it retains
 	ursula      bool   // the server is extended and has Ursula's offsets
 	conditional bool   // ursula is set and Ursula's ETags are present; a proxy may remove them
 	migrated    bool   // the offsets have the form of release 0.1

@@ -171,8 +171,8 @@ func (g *Grants) seesTransaction(name string) bool {
 //   - the permission to manage all buckets, and also to read and delete the built-in bucket's
 //     streams.
 //
-// Managing all buckets is not enough by itself. In release 0.2 that permission gave no access to
-// the built-in bucket's streams, and an upgrade must not widen it.
+// Managing all buckets is not enough by itself. That permission gives no access to the built-in
+// bucket's streams, which settings could delete or publish.
 func (g *Grants) mayConfigureBuiltIn() bool {
 	var may operations
 	for _, granted := range g.streams {

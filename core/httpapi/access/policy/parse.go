@@ -145,7 +145,7 @@ func (l *Limit) check() error {
 func (l *Limit) hasFiniteRate() bool { return !math.IsNaN(l.Rate) && !math.IsInf(l.Rate, 0) }
 
 // Warnings lists the rules that probably do not do what their author meant. They are not errors,
-// because earlier releases accept them.
+// so that existing policy files stay valid.
 func (r *Rules) Warnings() []string { return r.warnings }
 
 func (f *file) warnings(numbers Numbers) (all []string) {

@@ -166,7 +166,7 @@ func cutVariable(pattern string) (variable, rest string) {
 
 // checkIDPattern returns an error if a pattern for subscription ids has a variable that cannot be
 // expanded safely. For the key "subscriptions" the error is only a warning, and the policy file
-// stays valid. The pattern's variable is then matched as literal text, as it was in release 0.2.
+// stays valid. The pattern's variable is then matched as literal text.
 func checkIDPattern(pattern string) error {
 	variable, rest := cutVariable(pattern)
 	switch {

@@ -7,10 +7,9 @@
 // other. A token for a prefix has "prefix" instead of "stream" or "path". Any JWT library can
 // create such tokens.
 //
-// It is deliberate that a token for another bucket uses "path" and not "stream". Older servers
-// ignore the claim "bucket", which they do not know. If the token had "stream", they would grant
-// access to the wrong stream: the one with that path in the built-in bucket. Without "stream" they
-// refuse the token.
+// It is deliberate that a token for another bucket uses "path" and not "stream". A verifier that
+// ignored the claim "bucket" would otherwise grant access to the stream with that path in the
+// built-in bucket.
 package signedurl
 
 import (

@@ -97,7 +97,7 @@ func Parse(text []byte) (*Tokens, error) {
 }
 
 // Warnings returns a message for each token file entry that is ignored because a later entry has
-// the same hash. Such duplicates are not errors, because earlier releases accept them.
+// the same hash. Such duplicates are not errors, so that existing files stay valid.
 func (t *Tokens) Warnings() (all []string) {
 	numbers := map[[sha256.Size]byte]int{}
 	for i, known := range t.known {

@@ -10,7 +10,7 @@ import (
 )
 
 // Scripted is a peer that the test plays. It has one connection, and answers pings. It speaks
-// the lowest version, as releases up to 0.5 do.
+// the lowest version.
 type Scripted struct {
 	T        testing.TB
 	ID       string

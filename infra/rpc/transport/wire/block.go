@@ -14,8 +14,8 @@ const (
 	maxBlockHeader = 3
 	maxStored      = 1<<(7*maxBlockHeader-1) - 1
 	sumSize        = 4
-	// Content grows by the checksum and the start of a sequence, and by one byte in 139 if releases
-	// 0.6 to 0.9 pack it.
+	// Content grows by the checksum and the start of a sequence, and by one byte in 139 with the
+	// least compact packing that the format allows a peer.
 	maxPackedBlock = MaxPacked + 256
 )
 
