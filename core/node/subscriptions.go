@@ -6,10 +6,8 @@ import (
 	"errors"
 	"maps"
 	"slices"
-	"strings"
 	"sync"
 	"time"
-	"unicode/utf8"
 
 	"golang.org/x/sync/errgroup"
 
@@ -45,7 +43,7 @@ func (r subscriptionMetadata) GetAll(ctx context.Context, home string, keys []st
 	if len(keys) == 0 {
 		return nil, nil
 	}
-	q := forward.List{Metadata: true, Home: home, Prefix: commonPrefix(keys), Keys: keys}
+	q := forward.List{Metadata: true, Home: home, Keys: keys}
 	listed, err := r.groups.List(ctx, r.groups.Map().Home(home), q)
 	if err != nil {
 		return nil, err
@@ -59,19 +57,6 @@ func (r subscriptionMetadata) GetAll(ctx context.Context, home string, keys []st
 		values[i] = found[key]
 	}
 	return values, nil
-}
-
-// commonPrefix returns the longest prefix of all keys that is valid UTF-8, which JSON does not
-// change.
-func commonPrefix(keys []string) string {
-	prefix := keys[0]
-	for _, key := range keys[1:] {
-		for !strings.HasPrefix(key, prefix) {
-			_, size := utf8.DecodeLastRuneInString(prefix)
-			prefix = prefix[:len(prefix)-size]
-		}
-	}
-	return prefix
 }
 
 // List implements subscription.Metadata.
@@ -238,7 +223,7 @@ func (s subscriptionStreams) Tails(ctx context.Context, names []stream.Name) ([]
 	for id, indexes := range byGroup {
 		for at := range slices.Chunk(indexes, maxNamed) {
 			all.Go(func() error {
-				q := forward.List{Prefix: replica.NoName, First: replica.NoName}
+				var q forward.List
 				for _, i := range at {
 					q.Names = append(q.Names, names[i])
 				}

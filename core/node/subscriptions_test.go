@@ -27,7 +27,6 @@ func TestSubscriptionsAskForManyStreamsAtOnce(t *testing.T) {
 		home := "sub/" + inHome(c.peers[0].Node, 1)
 		for i := range count {
 			names = append(names, numbered(i))
-			// The keys differ inside a multi-byte character.
 			keys = append(keys, fmt.Sprintf("link/%s/%c", home[len("sub/"):], 'à'+i%2)+fmt.Sprint(i))
 			if i%20 == 0 {
 				create := creation(names[i], octets)

@@ -136,7 +136,7 @@ func scrubHolders(r *admin.ScrubResult) (lines []string) {
 	}
 	for _, n := range r.Nodes {
 		if !n.Done {
-			lines = append(lines, fmt.Sprintf("node %s, which is offline or runs an earlier version: %s", n.Node, n.Unreachable))
+			lines = append(lines, fmt.Sprintf("node %s, which is offline: %s", n.Node, n.Unreachable))
 		}
 		for _, name := range n.Backups {
 			lines = append(lines, fmt.Sprintf("backup %q in the directory of node %s", name, n.Node))

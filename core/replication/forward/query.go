@@ -89,7 +89,7 @@ type List struct {
 	After *uint64 `json:"changed_after,omitempty"`
 	// Names asks for Listed.Heads in place of a listing.
 	Names []stream.Name `json:"names,omitempty"`
-	// Keys selects some of the metadata entries that have the Prefix.
+	// Keys asks for these metadata entries, whatever the Prefix.
 	Keys []string `json:"keys,omitempty"`
 	// MetadataAfter asks for the metadata entries that have changed after this
 	// Listed.MetadataStamp.
