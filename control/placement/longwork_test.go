@@ -55,7 +55,7 @@ func (s *workStage) untilMove(most time.Duration) (waited time.Duration) {
 func (s *workStage) leader() (leader *placement.Member) {
 	for i := range s.view.Members {
 		m := &s.view.Members[i]
-		if m.Health = (placement.Health{}); m.ID == s.view.Groups[0].Leader {
+		if m.Health = (placement.Health{Store: placement.StoreVerified}); m.ID == s.view.Groups[0].Leader {
 			leader = m
 		}
 	}

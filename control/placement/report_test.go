@@ -99,8 +99,8 @@ func TestAViewIsPutTogetherFromReports(t *testing.T) {
 	wantShown := placement.Input{Replicas: 3, Shared: true, Splitting: true,
 		Nodes: []placement.Node{{ID: "1", State: membership.Active, Ready: true}, {ID: "2", State: membership.Active, Ready: true, Full: true}, {ID: "3", State: membership.Active}},
 		Groups: []placement.GroupLoad{
-			{ID: 0, Slots: 5, Settled: true, Voters: []string{"1", "2"}, Bytes: 1 << 30, Streams: 5, Appends: 2.5},
-			{ID: 1, Slots: 4, Settled: true, Voters: []string{"2"}},
+			{ID: 0, Slots: 5, Settled: true, Voters: []string{"1", "2"}, Bytes: 1 << 30, Streams: 5, Appends: 2.5, KeepWhole: true},
+			{ID: 1, Slots: 4, Settled: true, Voters: []string{"2"}, KeepWhole: true},
 			{ID: 2, Slots: 3}, // its leader does not answer
 		}}
 	if !reflect.DeepEqual(shown, wantShown) {

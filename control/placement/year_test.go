@@ -222,7 +222,7 @@ func (y *year) divide(t *testing.T) {
 	}
 	with := 0.0
 	for _, g := range y.view.Groups {
-		if g.Streams > 250_000 {
+		if g.Streams > maxStreams {
 			t.Errorf("group %d has %d streams", g.ID, g.Streams)
 		}
 		if g.Slots > 0 {

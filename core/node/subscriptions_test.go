@@ -57,7 +57,7 @@ func TestSubscriptionsAskForManyStreamsAtOnce(t *testing.T) {
 					want = stream.Info{Name: names[i], Tail: uint64(i + 1)}
 				}
 				if info.Name != want.Name || info.Tail != want.Tail || (info.Touched == 0) != (want.Tail == 0) || len(values[i]) != int(want.Tail) {
-					t.Fatalf("node %s, release %s, stream %d: %+v, and an entry of %d bytes", p.id, release, i, info, len(values[i]))
+					t.Fatalf("node %s, stream %d: %+v, and an entry of %d bytes", p.id, i, info, len(values[i]))
 				}
 			}
 		}

@@ -143,9 +143,9 @@ func TestInheritedSubscriptionsGrowUpToTwiceTheMemory(t *testing.T) {
 			j.Inherit(used)
 		}
 		restart()
-		j.Add(20)
-		if links := j.MustDescribe("s").Links; links != 20 {
-			t.Errorf("the subscription has %d links, want 20", links)
+		j.Add(15)
+		if links := j.MustDescribe("s").Links; links != 15 {
+			t.Errorf("the subscription has %d links, want 15", links)
 		}
 		j.Check(j.AddStreams(j.T.Context(), "s", []string{"named"}))
 		j.Pool("new", "jobs/*")

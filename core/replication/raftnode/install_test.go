@@ -158,35 +158,26 @@ func TestALeaderReplacesTheOnlyEntryAfterASnapshot(t *testing.T) {
 
 // A follower has installed a former leader's snapshot, which ends after that of the present leader.
 func TestAFollowerWithALaterSnapshotCatchesUp(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		c := enginetest.NewTrailing(t, 1, "a", "b", "c")
-		c.Create()
-		id, leader := c.Leader()
-		former, away := c.Others(id)[0], c.Others(id)[1]
+	onReceiving(t, func(t *testing.T, c *receiving) {
 		c.Net.Cut(func(from, to string) bool {
-			return from != "elsewhere" && to != "elsewhere" && (from == away || to == away)
+			return from != "elsewhere" && to != "elsewhere" && (from == "b" || to == "b")
 		})
-		for range 20 {
-			enginetest.Propose(t, leader, *enginetest.Appended("v1/a", "x"))
-		}
-		c.Compact(id)
-		for range 20 {
-			enginetest.Propose(t, leader, *enginetest.Appended("v1/a", "y"))
-		}
-		c.Settle()
-		c.Compact(former)
-		meta, content := newestOf(c, former)
-		if sent, _ := newestOf(c, id); sent.Index >= meta.Index {
+		appendMany(t, c.Node("a"), 20) // without a pause, in which b would become a candidate
+		c.written += 20
+		c.Compact("a")
+		c.append(20)
+		c.Compact("c")
+		meta, content := newestOf(c.Cluster, "c")
+		if sent, _ := newestOf(c.Cluster, "a"); sent.Index >= meta.Index {
 			t.Fatalf("the leader's snapshot ends at %d, the other one's at %d", sent.Index, meta.Index)
 		}
-		if response, err := install(c, away, leader.View().Term, former, meta, content); err != nil || !response.Success {
+		if response, err := install(c.Cluster, "b", c.Node("a").View().Term, "c", meta, content); err != nil || !response.Success {
 			t.Fatalf("answered %+v, %v", response, err)
 		}
 		c.Net.Heal()
 		time.Sleep(time.Minute)
-		enginetest.Propose(t, leader, *enginetest.Appended("v1/a", "z"))
-		c.Agree(strings.Repeat("x", 20) + strings.Repeat("y", 20) + "z")
-		c.Close()
+		c.append(1)
+		c.wantAll()
 	})
 }
 
