@@ -1,6 +1,6 @@
 import { now, Timer } from "./clock.js";
 import type { Connection } from "./connection.js";
-import { asError, hasCode, hasStatus, isTemporary, UrsulaError } from "./errors.js";
+import { asError, hasStatus, isTemporary, UrsulaError } from "./errors.js";
 import {
   type Batch,
   type ChannelEvent,

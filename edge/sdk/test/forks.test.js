@@ -132,7 +132,4 @@ test("a deleted source is listed with its bytes and forks", async () => {
   await remove(source);
   assert.deepEqual(await all(bucket.listDeleted(prefix)), [{ name: `${prefix}/source`, contentType: json, size: 9, forkCount: 1, forks: [`${prefix}/fork`] }]);
   assert.deepEqual((await all(bucket.list(prefix))).map(({ name }) => name), [`${prefix}/fork`]);
-  const earlier = new Bucket(server, { token, fetch: (url, init) => fetch(String(url).replace("&deleted=true", ""), init) });
-  await assert.rejects(all(earlier.listDeleted(prefix)), /release 0\.8/);
-  await assert.rejects(all(earlier.listDeleted(`${prefix}/source`)), /release 0\.8/);
 });

@@ -2,7 +2,7 @@
 import assert from "node:assert/strict";
 import { after, test } from "node:test";
 import { further, load, newDevice, serve } from "./devices.js";
-import { kinds, read, readAnew } from "./documents.js";
+import { kinds, readAnew } from "./documents.js";
 import { launch } from "./engines.js";
 import { storagesOf } from "./fixtures/storages.js";
 import { bucket, create, fresh, json, server, token } from "./setup.js";
