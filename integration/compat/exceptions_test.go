@@ -13,5 +13,14 @@ func exceptions() []exception {
 // last release. A comment says of each why it breaks no program, or that it is a deliberate break.
 // A deliberate break also needs an upgrade step in the changelog.
 func acceptedChanges() map[string][]string {
-	return map[string][]string{}
+	return map[string][]string{
+		"go": {
+			// Deliberate breaks: these were old names.
+			"cmd/ursula/config: Config.LeadRoom: removed",
+			"cmd/ursula/config: Hot.Evict: removed",
+			"cmd/ursula/config: Hot.ShedAt: removed",
+			// A deliberate break: the field was no setting, and served only agents of 0.7.
+			"cmd/ursula/config: Cluster.MayHaveAgent: removed",
+		},
+	}
 }
