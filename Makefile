@@ -198,7 +198,7 @@ format: $(SDK)/node_modules/.package-lock.json ## run gofmt, rewrap the Go comme
 	cd $(SDK) && npm run --silent format
 
 .PHONY: lint lint-format lint-darwin
-lint: lint-format ## check formatting, the width of comments, go vet and staticcheck
+lint: lint-format ## check formatting, the width of comments, go vet, go fix and staticcheck
 	@integration/tools/lint.sh
 lint-format: ## check only formatting and the width of comments, in seconds
 	@integration/tools/lint-format.sh
