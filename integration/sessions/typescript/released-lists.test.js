@@ -14,7 +14,7 @@ const file = (url) => ({ type: "file", mediaType: "image/png", url });
 const photo = (content) => file(`data:image/png;base64,${btoa(content)}`);
 const link = file("https://files.invalid/a.png");
 const question = (text, ...files) => ({ id: text, role: "user", parts: [{ type: "text", text }, ...files] });
-const filesIn = (messages) => messages.flatMap(({ parts }) => parts.filter(({ type }) => type === "file"));
+const filesIn = (messages) => messages.flatMap(({ parts }) => parts.filter(({ type }) => type === "file")).map(({ type, mediaType, url }) => ({ type, mediaType, url }));
 const rows = async () => (await store.list(user)).chats.map(({ id, title, metadata }) => [id, title, metadata]);
 
 /** Returns a backend whose `ask` returns the status, and the messages that the model got. Every answer is a drawing. */
