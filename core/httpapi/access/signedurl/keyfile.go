@@ -5,14 +5,14 @@ import (
 	"errors"
 	"fmt"
 	"regexp"
-	"slices"
 	"unicode"
 	"unicode/utf8"
 
-	encodings "golang.org/x/text/encoding/unicode"
-
 	"ursula/core/base/textfile"
 )
+
+// utf16Word matches eight ASCII characters in UTF-16, which no random secret has.
+const utf16Word = `([ -~]\x00){8}`
 
 // ParseKeys parses a key file, which has one secret on each line. The bytes of a line, without the
 // white space around them, are the secret: there is no hex or base64 decoding. Secrets may be
@@ -23,12 +23,17 @@ import (
 // may sign with the BOM included. To accept such tokens, ParseKeys also returns the secret with its
 // BOM as an extra key. That key is never used to sign.
 func ParseKeys(raw []byte) (Keys, error) {
+	hasLines := false
 	if textfile.HasUTF16BOM(raw) {
-		if text, err := textfile.Decode(raw); err == nil && hasOnlyASCIISecrets(text) {
+		text, err := textfile.Decode(raw)
+		if err == nil && hasOnlyASCIISecrets(text) {
 			return parseLines(text)
 		}
+		hasLines = err == nil && bytes.Contains(text, []byte("\n"))
 	}
-	if isUTF16(raw) {
+	// Taken as binary, such a file would have other secrets than an editor shows, and its comments
+	// would be secrets.
+	if hasLines || regexp.MustCompile(utf16Word).Match(raw) {
 		return nil, errors.New("the file is UTF-16 without a byte order mark, with secrets that are not ASCII, " +
 			"damaged, or mixed with another encoding; save it as UTF-8")
 	}
@@ -97,19 +102,4 @@ func hasOnlyASCIISecrets(text []byte) bool {
 		}
 	}
 	return true
-}
-
-// isUTF16 reports whether raw has eight ASCII characters in UTF-16, or is printable lines in
-// UTF-16. Taken as binary, such a file would give other secrets than an editor shows, and its
-// comments would become secrets.
-func isUTF16(raw []byte) bool {
-	if regexp.MustCompile(`([ -~]\x00){8}`).Match(raw) {
-		return true
-	}
-	unprintable := func(c rune) bool { return !unicode.IsPrint(c) && !unicode.IsSpace(c) && c != '\uFEFF' }
-	orders := []encodings.Endianness{encodings.LittleEndian, encodings.BigEndian}
-	return len(raw)%2 == 0 && slices.ContainsFunc(orders, func(order encodings.Endianness) bool {
-		text, err := encodings.UTF16(order, encodings.IgnoreBOM).NewDecoder().Bytes(raw)
-		return err == nil && bytes.ContainsAny(text, "\r\n") && !bytes.ContainsFunc(text, unprintable)
-	})
 }

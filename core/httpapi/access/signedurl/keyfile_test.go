@@ -42,7 +42,7 @@ func TestMisleadingKeyFilesAreRefused(t *testing.T) {
 		"\uFEFF" + strings.Repeat("\x80\xff", 16):     "before a binary secret",
 	}
 	for _, order := range []binary.AppendByteOrder{binary.LittleEndian, binary.BigEndian} {
-		for _, text := range []string{plainSecret, plainSecret + "\n", chinese + "\n", "\uFEFF" + chinese + "\n", "\uFEFFé" + plainSecret} {
+		for _, text := range []string{plainSecret, plainSecret + "\n", "\uFEFF" + chinese + "\n", "\uFEFFé" + plainSecret} {
 			refusals[string(textfiletest.UTF16(order, text))] = "UTF-16"
 		}
 		refusals[string(textfiletest.UTF16(order, "\uFEFF"+plainSecret))+"x"] = "damaged"
@@ -76,6 +76,9 @@ func TestSecretWithABOMSignsWithoutItAndIsAcceptedWithIt(t *testing.T) {
 }
 
 func TestBinarySecretsKeepTheirBytes(t *testing.T) {
+	readable := textfiletest.UTF16(binary.BigEndian, strings.Repeat("密钥", 20)+"\n")
+	expectKeys(t, "readable as UTF-16", readable, string(bytes.TrimSpace(readable)))
+
 	random := rand.NewChaCha8([32]byte{})
 	for _, start := range []string{"\xff\xfe", "\xfe\xff", "a\x00", "\x00a", "\xff\xfe\x00\x00", "a\rb"} {
 		for range 100 {
