@@ -74,8 +74,7 @@ type List struct {
 	Groups  int      `json:"groups"`
 	Version uint64   `json:"version"` // grows by one with each change; 0 is no list
 	Members []Member `json:"members"` // sorted by id
-	// Compress says that the cluster was created by a release that reads compressed cold objects.
-	// So it has never had edges or Lambda functions that cannot.
+	// Compress is only passed on. Without it, a member of release 0.10 stops compressing.
 	Compress bool `json:"compress,omitempty"`
 	// Decided is the feature version that all members have recorded in their data directories,
 	// or 0. See FeatureVersion.

@@ -12,16 +12,14 @@ import (
 type Traits struct {
 	Zone  string `json:"zone,omitempty"`  // failure domain; "" if unknown
 	Store string `json:"store,omitempty"` // shareable object store; "" for the node's own disk
-	// Replicas is the configured number of replicas per group. It is 0 if the node's release puts
-	// every group on every member.
+	// Replicas is the configured number of replicas per group. It is 0 in a list that release
+	// 0.1 stored, which put every group on every member.
 	Replicas int `json:"replicas,omitempty"`
-	// Splits is true if the node's release supports splits.
-	Splits bool `json:"splits,omitempty"`
-	// Extensions is true if the node's release supports feature.Extensions.
+	// Splits, Extensions and Settings are true on every running node, because release 0.10 refuses
+	// a node without them. In a stored list, Extensions stands for feature.Extensions.
+	Splits     bool `json:"splits,omitempty"`
 	Extensions bool `json:"extensions,omitempty"`
-	// Settings is true if the node's release supports bucket settings, and the state that streams
-	// keep for them.
-	Settings bool `json:"settings,omitempty"`
+	Settings   bool `json:"settings,omitempty"`
 	// FeatureVersion is the highest feature version that the node supports, or 0 below version 2.
 	// In a member list it can outlive a rollback of the program.
 	FeatureVersion uint64 `json:"level,omitempty"`
@@ -69,19 +67,6 @@ func (r List) Spread() bool {
 func Spread(initialMembers []InitialMember) (replicas int, some bool) {
 	l := initialList(initialMembers)
 	return l.Replicas(), l.Spread()
-}
-
-// Divisible reports whether groups may split: all members support it, including leaving ones. From
-// then on, only such nodes can join.
-func (r List) Divisible() bool { return r.all(func(m Member) bool { return m.Splits }) }
-
-// Configurable reports whether buckets may have settings: all members support them.
-func (r List) Configurable() bool { return r.all(func(m Member) bool { return m.Settings }) }
-
-// all reports whether all members that have joined have a trait.
-func (r List) all(have func(Member) bool) bool {
-	joined := slices.DeleteFunc(slices.Clone(r.Members), func(m Member) bool { return m.Disk == "" })
-	return len(joined) > 0 && !slices.ContainsFunc(joined, func(m Member) bool { return !have(m) })
 }
 
 // Settled returns the ids of the members that have joined and are not leaving.

@@ -10,7 +10,6 @@ import (
 	"testing"
 	"time"
 
-	"ursula/core/node/datadir"
 	"ursula/core/routing"
 	"ursula/core/stream"
 	"ursula/integration/lib/testtier"
@@ -143,9 +142,6 @@ func TestGroupsSplitUnderWrites(t *testing.T) {
 		}
 		check()
 		for _, p := range c.peers {
-			if version := p.directory.Identity().Version; version != datadir.SplitVersion {
-				t.Errorf("node %s: programs that know no splits would open the directory, of version %d", p.id, version)
-			}
 			c.crash(p, rand.New(rand.NewPCG(1, 1)))
 			c.start(p)
 		}

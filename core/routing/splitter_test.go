@@ -61,7 +61,6 @@ func (l *lone) EndSplit(context.Context, uint32, uint32) error {
 type files map[string][]byte
 
 func (f files) Load(name string) ([]byte, error) { return f[name], nil }
-func (f files) AllowSplits() error               { return f.Save("allowed", []byte("yes")) }
 
 func (f files) Save(name string, content []byte) error {
 	f[name] = content
@@ -110,7 +109,7 @@ func TestASplitWaitsForTheDisksAndThenForTheObjectStore(t *testing.T) {
 	if slots, into := s.Slots(); len(slots) != 2 || slots[0] != slots[1] || !slices.Equal(into, []uint32{0, 0}) {
 		t.Errorf("slots %v, planned %v", slots, into)
 	}
-	if again, err := OpenTable(dir, 1); err != nil || !again.HasSplit(0, 1) || dir["allowed"] == nil {
+	if again, err := OpenTable(dir, 1); err != nil || !again.HasSplit(0, 1) {
 		t.Errorf("the directory does not have the split: %v", err)
 	}
 }

@@ -11,8 +11,6 @@ type Directory interface {
 	Load(file string) ([]byte, error)
 	// Save replaces a file atomically and durably.
 	Save(file string, content []byte) error
-	// AllowSplits makes programs without support for splits refuse the directory.
-	AllowSplits() error
 }
 
 // slotsFile is a cache: without it, a node follows the redirections of the groups.
@@ -94,9 +92,6 @@ func (t *Table) adopt(m *Map, adopted func()) error {
 	adopted()
 	if t.dir == nil {
 		return nil
-	}
-	if err := t.dir.AllowSplits(); err != nil {
-		return err
 	}
 	encoded, err := m.Encode()
 	if err != nil {

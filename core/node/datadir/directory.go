@@ -248,10 +248,6 @@ func (d *Directory) Begin() error {
 	return d.update(func(id *NodeIdentity) { id.Begun = true })
 }
 
-// AllowSplits raises the directory's version, so that programs without support for splits refuse
-// it.
-func (d *Directory) AllowSplits() error { return d.raise(SplitVersion) }
-
 // FeatureVersion returns the recorded feature version, or 0. Releases up to 0.3 record none.
 func (d *Directory) FeatureVersion() uint64 { return d.Identity().FeatureVersion() }
 
@@ -264,14 +260,10 @@ func (d *Directory) RecordFeatureVersion(version uint64) error {
 	case version+featureOffset <= migratedVersion:
 		return nil
 	}
-	return d.raise(int(version) + featureOffset)
-}
-
-func (d *Directory) raise(version int) error {
 	if err := d.migrated(); err != nil {
 		return err
 	}
-	return d.update(func(id *NodeIdentity) { id.Version = max(id.Version, version) })
+	return d.update(func(id *NodeIdentity) { id.Version = max(id.Version, int(version)+featureOffset) })
 }
 
 // update stores a changed identity.

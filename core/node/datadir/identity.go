@@ -22,9 +22,8 @@ import (
 // Versions of node.json.
 const (
 	identityVersion = 2
-	// SplitVersion marks a directory whose cluster splits groups. A program without support for
-	// splits refuses it at startup, instead of at the first log entry that it cannot read.
-	SplitVersion = 3
+	// Version 3 marks a directory whose cluster has split a group. It is only read.
+
 	// migratedVersion marks a directory of release 0.1 whose migration is committed.
 	migratedVersion = 4
 	// Later versions record a feature version, which is lower by featureOffset. They add no field,
