@@ -33,9 +33,9 @@ func TestAReplacementIsAskedForAgain(t *testing.T) {
 }
 
 func TestALeavingMemberSaysWhomItAwaits(t *testing.T) {
-	status := admin.Status{Status: placement.Status{MemberList: 2, Members: []placement.MemberStatus{
+	status := admin.Status{MemberList: 2, Members: []placement.MemberStatus{
 		{ID: "2", State: membership.Leaving, Reachable: true, Votes: 4}, {ID: "3", State: membership.Joining},
-	}}}
+	}}
 	for reachable, want := range map[bool]string{
 		true:  "node 2 is leaving: in 4 of 0 groups, leads 0; it stays until node 3 has joined",
 		false: "node 2 is leaving: in 4 of 0 groups, leads 0",

@@ -31,7 +31,7 @@ func NewBackups(b Backups, secret func() string, log *slog.Logger) http.Handler 
 		log = slog.New(slog.DiscardHandler)
 	}
 	const name = "/v1/backups/{name}"
-	return (&handler{backups: b, Options: Options{Secret: secret, Log: log}}).serve([]route{
+	return (&handler{backups: b, Secret: secret, Log: log}).serve([]route{
 		{"GET", "/v1/backups", (*handler).listBackups},
 		{"PUT", name, (*handler).createBackup},
 		{"DELETE", name, (*handler).deleteBackup},

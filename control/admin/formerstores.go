@@ -58,7 +58,7 @@ func NewFormerStores(stores FormerStores, secret func() string, log *slog.Logger
 		}
 		return writeJSON(w, http.StatusOK, done)
 	}
-	return (&handler{Options: Options{Secret: secret, Log: log}}).serve([]route{
+	return (&handler{Secret: secret, Log: log}).serve([]route{
 		{"GET", "/v1/node/former-stores", list},
 		{"POST", "/v1/node/former-stores/purge", purge},
 	})

@@ -89,10 +89,10 @@ func (h *handler) wrongSizes(ctx context.Context) (notes []cold.DamageNote) {
 	}
 	for _, m := range members {
 		for _, key := range m.Unhealed {
-			notes = append(notes, cold.DamageNote{Damage: cold.Damage{Key: key, Anywhere: true}, Member: m.Node})
+			notes = append(notes, cold.DamageNote{Key: key, Anywhere: true, Member: m.Node})
 		}
 		for _, key := range m.Missing {
-			notes = append(notes, cold.DamageNote{Damage: cold.Damage{Key: key}, Member: m.Node})
+			notes = append(notes, cold.DamageNote{Key: key, Member: m.Node})
 		}
 	}
 	return notes

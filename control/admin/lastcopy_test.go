@@ -39,10 +39,10 @@ func TestTheMemberWithTheLastGoodCopyStays(t *testing.T) {
 				Node: "1", Secret: func() string { return secret },
 				Damage: func(context.Context) (notes []cold.DamageNote, _ error) {
 					for id := range strings.FieldsSeq(c.damaged) {
-						notes = append(notes, cold.DamageNote{Damage: cold.Damage{Key: "k", Index: true}, Member: id})
+						notes = append(notes, cold.DamageNote{Key: "k", Index: true, Member: id})
 					}
 					for id := range strings.FieldsSeq(c.absent) {
-						notes = append(notes, cold.DamageNote{Damage: cold.Damage{Key: "k"}, Member: id})
+						notes = append(notes, cold.DamageNote{Key: "k", Member: id})
 					}
 					return notes, nil
 				},

@@ -97,12 +97,12 @@ const (
 
 // NewRepair returns the handler of /v1/repair/, which needs the secret.
 func NewRepair(c repair.Cluster, secret func() string, log *slog.Logger) http.Handler {
-	return (&handler{Options: Options{Secret: secret, Log: log}}).serve(repairRoutes(c))
+	return (&handler{Secret: secret, Log: log}).serve(repairRoutes(c))
 }
 
 // NewRepairMember is like NewRepair, for the requests of other members.
 func NewRepairMember(m RepairMember, secret func() string, log *slog.Logger) http.Handler {
-	return (&handler{Options: Options{Secret: secret, Log: log}}).serve(append(repairRoutes(m),
+	return (&handler{Secret: secret, Log: log}).serve(append(repairRoutes(m),
 		repairStep("renew", maxBody, func(ctx context.Context, r keyRequest) (any, error) { return nil, m.Renew(ctx, r.Group) }),
 		repairStep("recheck", maxBody, func(ctx context.Context, r keyRequest) (any, error) { return nil, m.Recheck(ctx, r.Key) }),
 	))

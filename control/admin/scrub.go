@@ -121,7 +121,7 @@ type Scrubber interface {
 
 // NewScrub returns the handler of /v1/scrub, which needs the secret.
 func NewScrub(s Scrubber, secret func() string, log *slog.Logger) http.Handler {
-	return (&handler{Options: Options{Secret: secret, Log: log}}).serve([]route{
+	return (&handler{Secret: secret, Log: log}).serve([]route{
 		{"POST", "/v1/scrub", func(_ *handler, w http.ResponseWriter, r *http.Request) error {
 			var body ScrubRequest
 			if err := readJSON(w, r, &body); err != nil {

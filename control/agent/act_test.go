@@ -29,7 +29,7 @@ func TestTheAgentFollowsAnUpgradeOnceTheMembersAreHealthy(t *testing.T) {
 	} {
 		v, files := settled(), new(renewals)
 		row.change(&v)
-		a := &Agent{Options: Options{Files: files}}
+		a := &Agent{Files: files}
 		if err := a.act(t.Context(), v, Decide(v)); err != nil || files.count != row.want {
 			t.Errorf("%s: %d renewals, want %d (%v)", name, files.count, row.want, err)
 		}

@@ -56,7 +56,7 @@ func TestAnEmptyStatusIsNoQuorum(t *testing.T) {
 }
 
 func TestAnEmptyStatusErasesNoPublishedMemberList(t *testing.T) {
-	a, v := &Agent{Options: Options{Node: "a", Admin: justStarted(t, 1000, ""), Disk: &fakeMachine{}}}, settled()
+	a, v := &Agent{Node: "a", Admin: justStarted(t, 1000, ""), Disk: &fakeMachine{}}, settled()
 	ctx, cancel := context.WithTimeout(t.Context(), 300*time.Millisecond)
 	defer cancel()
 	v.Process, v.Status = a.probe(ctx)

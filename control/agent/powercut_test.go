@@ -34,7 +34,7 @@ func TestTheAgentsFilesSurviveAPowerCut(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			disk := faultfs.New()
-			if err := test.do(&Agent{Options: Options{FS: disk, State: state, Data: datadir.Dir{FS: disk, Path: data}}}); err != nil {
+			if err := test.do(&Agent{FS: disk, State: state, Data: datadir.Dir{FS: disk, Path: data}}); err != nil {
 				t.Fatal(err)
 			}
 			for seed := range uint64(20) {

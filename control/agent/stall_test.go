@@ -27,7 +27,7 @@ func TestAgentOnAHungDisk(t *testing.T) {
 	for _, recovers := range []bool{true, false} {
 		synctest.Test(t, func(t *testing.T) {
 			disk := hungDisk{recovered: make(chan struct{})}
-			a := &Agent{Options: Options{FS: disk, Busy: time.Second, AlarmAfter: time.Minute, Log: slog.New(slog.DiscardHandler)}}
+			a := &Agent{FS: disk, Busy: time.Second, AlarmAfter: time.Minute, Log: slog.New(slog.DiscardHandler)}
 			ctx, stop := context.WithCancel(t.Context())
 			stopped := make(chan error)
 			go func() { stopped <- a.Run(ctx) }()
@@ -54,7 +54,7 @@ func TestAgentOnAHungDisk(t *testing.T) {
 
 func TestAnotherMembersStallRaisesTheAlarm(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		a, v := &Agent{Options: Options{AlarmAfter: time.Minute, Log: slog.New(slog.DiscardHandler)}}, settled()
+		a, v := &Agent{AlarmAfter: time.Minute, Log: slog.New(slog.DiscardHandler)}, settled()
 		for seconds := 5; seconds <= 70; seconds += 5 {
 			v.member("b").Health.Unfit = fmt.Sprintf("its disk has stalled for %d s", seconds)
 			if a.logDecision(Decide(v)); a.Alarm() != (seconds == 70) {

@@ -12,7 +12,7 @@ import (
 func TestAGroupHasTheSmallestBudgetOfItsReplicas(t *testing.T) {
 	const mib = 1 << 20
 	member := func(id string, b membership.Budget) membership.Member {
-		return membership.Member{ID: id, Traits: membership.Traits{Budget: b}}
+		return membership.Member{ID: id, Budget: b}
 	}
 	list := membership.List{Members: []membership.Member{
 		member("self", membership.NewBudget(1024*mib, 49*mib, 64*mib)),

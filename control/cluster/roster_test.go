@@ -27,7 +27,7 @@ func TestFirstVotersDoNotChange(t *testing.T) {
 	var initialMembers []membership.InitialMember
 	ids := []string{"1", "2", "3", "4"}
 	for _, id := range ids {
-		initialMembers = append(initialMembers, membership.InitialMember{ID: id, Disk: "disk " + id, Traits: membership.Traits{Store: "s3://bucket", Replicas: 3}})
+		initialMembers = append(initialMembers, membership.InitialMember{ID: id, Disk: "disk " + id, Store: "s3://bucket", Replicas: 3})
 	}
 	first := placement.Initial(initialMembers, 4)
 	moved := placement.Placement{Version: 2, Groups: slices.Clone(first.Groups)}

@@ -47,7 +47,7 @@ func (c *Console) forkFacts(r *http.Request, d *streamInfo, head http.Header) g.
 func (c *Console) messageAt(r *http.Request, path, offset string) (number string) {
 	ctx, cancel := context.WithCancel(r.Context())
 	defer cancel()
-	w := &firstNumber{answer: answer{header: make(http.Header)}, stop: cancel}
+	w := &firstNumber{header: make(http.Header), stop: cancel}
 	defer func() {
 		// A handler may abort a response whose reader has left.
 		if failure := recover(); failure != nil && failure != http.ErrAbortHandler {

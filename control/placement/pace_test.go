@@ -13,7 +13,7 @@ func TestWhichSlowMemberKeepsUp(t *testing.T) {
 	steady := func(s uint64) uint64 { return 1000 + 100*s }
 	near := func(s uint64) uint64 { return steady(s) - 75 }
 	burst := func(s uint64) uint64 { return steady(s) + s/10*500 }
-	slow := placement.Health{Condition: placement.Condition{Slow: "its syncs take 250ms"}}
+	slow := placement.Health{Slow: "its syncs take 250ms"}
 	full := slow
 	full.Unfit = "disk pressure: no room to write to: ENOSPC"
 	for name, c := range map[string]struct {

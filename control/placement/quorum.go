@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"fmt"
 	"slices"
+	"strings"
 
 	"ursula/control/membership"
 )
@@ -89,13 +90,14 @@ func (v View) RolloutBlocked(from string) string {
 		}
 		if i := slices.IndexFunc(v.Groups, func(g Group) bool { return v.needs(g, m.ID) }); i >= 0 {
 			g := v.Groups[i]
-			why := fmt.Sprintf("group %d would have no quorum while node %s restarts", g.ID, m.ID)
+			var why strings.Builder
+			why.WriteString(fmt.Sprintf("group %d would have no quorum while node %s restarts", g.ID, m.ID))
 			for _, id := range without(g.Voters, m.ID) {
 				if g.LeaderReported && !v.dependable(g, id) {
-					why += "; it cannot depend on node " + id
+					why.WriteString("; it cannot depend on node " + id)
 				}
 			}
-			return why
+			return why.String()
 		}
 	}
 	return ""

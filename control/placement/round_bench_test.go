@@ -17,7 +17,7 @@ func BenchmarkRoundOf50Nodes(b *testing.B) {
 	var ids []string
 	for i := range nodes {
 		ids = append(ids, fmt.Sprint(i))
-		list.Members = append(list.Members, membership.Member{ID: ids[i], State: membership.Active, Disk: "d", Traits: membership.Traits{Zone: fmt.Sprint(i % 3)}})
+		list.Members = append(list.Members, membership.Member{ID: ids[i], State: membership.Active, Disk: "d", Zone: fmt.Sprint(i % 3)})
 	}
 	where := placement.First(ids, groups, 3)
 	slots := placement.Slots{Of: slices.Repeat([]int{65}, groups)}

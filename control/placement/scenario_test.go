@@ -25,7 +25,7 @@ import (
 //	forecast    says how many changes that would take
 func TestScenarios(t *testing.T) {
 	scenario.PlayAll(t, *rewrite, func(t *testing.T) func(string) string {
-		s := &stage{t: t, cluster: cluster{view: placement.Input{Replicas: 3, Shared: true}}}
+		s := &stage{t: t, view: placement.Input{Replicas: 3, Shared: true}}
 		return s.play
 	})
 }

@@ -77,7 +77,7 @@ func TestASplitWaitsForACensus(t *testing.T) {
 
 func TestAGroupIsSplitAboveTheThresholdOfStreams(t *testing.T) {
 	for _, streams := range []int64{maxStreams, maxStreams + 1} {
-		why, status := sizeSplit(t, placement.Load{Streams: streams, Verdict: placement.Verdict{Spread: true}})
+		why, status := sizeSplit(t, placement.Load{Streams: streams, Spread: true})
 		_, _, forecast := placement.Forecast(status.Input())
 		if want := streams > maxStreams; (why != "") != want || (len(forecast) > 0) != want {
 			t.Errorf("%d streams: split because %q, forecast %v", streams, why, forecast)

@@ -32,13 +32,13 @@ func (q *queue) admit(v Verdict, s admin.Status, id string) Verdict {
 		q.seen = ""
 		return v
 	}
-	seen := ""
+	var seen strings.Builder
 	for _, other := range ids {
 		m, _ := s.Member(other)
-		seen += fmt.Sprintln(other, m.Leads)
+		seen.WriteString(fmt.Sprintln(other, m.Leads))
 	}
-	if seen != q.seen {
-		q.seen, q.since = seen, time.Now()
+	if seen.String() != q.seen {
+		q.seen, q.since = seen.String(), time.Now()
 	}
 	turn := min(q.turn, q.longest/time.Duration(len(ids)))
 	if time.Since(q.since) < turn*time.Duration(slices.Index(ids, id)+1) {

@@ -104,7 +104,7 @@ func (f *fleet) plan(command string) {
 func (f *fleet) lose() { f.disk = f.disk.CrashClone(rand.New(rand.NewPCG(1, uint64(f.cutAt)))) }
 
 func (f *fleet) status() admin.Status {
-	s := admin.Status{Status: placement.Status{MemberList: f.list, FeatureVersion: f.featureVersion}}
+	s := admin.Status{MemberList: f.list, FeatureVersion: f.featureVersion}
 	for _, id := range []string{"1", "2", "3"} {
 		if id == f.unlisted {
 			continue

@@ -72,12 +72,12 @@ func TestStoresAreRemembered(t *testing.T) {
 // TestWayToAFormerStore begins in S3, goes back to a directory, and finds that the endpoint has
 // another name since.
 func TestWayToAFormerStore(t *testing.T) {
-	h, inS3 := history(t, faultfs.New()), objstore.Location{URL: "s3://b/x", S3: objstore.S3{Endpoint: "https://a", PathStyle: true}}
+	h, inS3 := history(t, faultfs.New()), objstore.Location{URL: "s3://b/x", Endpoint: "https://a", PathStyle: true}
 	for _, step := range []struct{ use, former objstore.Location }{
 		{inS3, objstore.Location{}},
 		{objstore.Location{URL: "dir:/a"}, inS3},
-		{objstore.Location{URL: "dir:/a", S3: objstore.S3{Endpoint: "https://b"}}, objstore.Location{URL: "s3://b/x", S3: objstore.S3{Endpoint: "https://b"}}},
-		{objstore.Location{URL: "dir:/a"}, objstore.Location{URL: "s3://b/x", S3: objstore.S3{Endpoint: "https://b"}}},
+		{objstore.Location{URL: "dir:/a", Endpoint: "https://b"}, objstore.Location{URL: "s3://b/x", Endpoint: "https://b"}},
+		{objstore.Location{URL: "dir:/a"}, objstore.Location{URL: "s3://b/x", Endpoint: "https://b"}},
 	} {
 		if err := h.Use(step.use, noon); err != nil {
 			t.Fatal(err)

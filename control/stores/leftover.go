@@ -210,7 +210,7 @@ func (m *Manager) retireManifest(ctx context.Context) {
 		log.Warn("the directory has named backups that this node no longer manages, and keeps their objects; "+
 			"to delete one, stop the node and remove backups/NAME there", "backups", names)
 	}
-	for pause := (backoff.Backoff{Schedule: backoff.Schedule{First: 100 * time.Millisecond, Longest: time.Minute}}); ; {
+	for pause := (backoff.Backoff{First: 100 * time.Millisecond, Longest: time.Minute}); ; {
 		err := m.leftover.retireRoots(ctx, m.node)
 		if errors.Is(err, ErrTakenOver) {
 			m.options.Fail(fmt.Errorf("%s: %w", m.options.Store.Name(), err))

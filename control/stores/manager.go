@@ -85,7 +85,7 @@ type Manager struct {
 
 // New returns a Manager that has opened nothing yet.
 func New(o Options) *Manager {
-	return &Manager{Stack: Stack{options: o}, History: new(History), purging: make(chan struct{}, 1), stop: func() {}}
+	return &Manager{options: o, History: new(History), purging: make(chan struct{}, 1), stop: func() {}}
 }
 
 // Open opens the configured store and the former ones that may still have objects. The data

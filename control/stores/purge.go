@@ -38,7 +38,7 @@ func (m *Manager) awaitIndependence(ctx context.Context, mv *migration) bool {
 	if mv.Stats().Same {
 		return true
 	}
-	pause, next := backoff.Backoff{Schedule: backoff.Schedule{First: 100 * time.Millisecond, Longest: independencePoll}}, 0
+	pause, next := backoff.Backoff{First: 100 * time.Millisecond, Longest: independencePoll}, 0
 	for {
 		err := m.checkUnused(mv.from)
 		for err == nil && m.claim != nil && next < m.node.Groups() {

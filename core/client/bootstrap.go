@@ -317,7 +317,7 @@ func (p parsed) beginsAt(at Offset) bool {
 
 // parseBootstrap returns the complete parts of a response, also with an error.
 func parseBootstrap(h http.Header, body []byte) (parsed, error) {
-	p := parsed{Document: Document{Next: nextOffset(h), Closed: isTrue(h, headerClosed)}}
+	p := parsed{Next: nextOffset(h), Closed: isTrue(h, headerClosed)}
 	parts := multipart.NewReader(bytes.NewReader(body), boundary(h))
 	for {
 		part, err := parts.NextRawPart()

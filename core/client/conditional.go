@@ -7,6 +7,7 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"maps"
 	"net/http"
 	"slices"
 )
@@ -51,9 +52,7 @@ func (s *Stream) AppendIf(ctx context.Context, body []byte, c Condition) (o Outc
 		err = try()
 		return o, err
 	}
-	for name, values := range c.Sequence.header(c.ContentType) {
-		header[name] = values
-	}
+	maps.Copy(header, c.Sequence.header(c.ContentType))
 	r.confirms = acknowledges
 	err = s.withRetries(ctx, try)
 	return o, err

@@ -4,6 +4,7 @@ import (
 	"errors"
 	"io"
 	"iter"
+	"maps"
 	"net/http"
 	"net/http/httptest"
 	"strings"
@@ -22,9 +23,7 @@ type reply struct {
 func (a *reply) RoundTrip(r *http.Request) (*http.Response, error) {
 	a.sent++
 	w := httptest.NewRecorder()
-	for name, values := range a.header {
-		w.Header()[name] = values
-	}
+	maps.Copy(w.Header(), a.header)
 	w.Header().Set(headerContentType, a.kind)
 	w.WriteHeader(a.status)
 	_, _ = io.WriteString(w, a.body)

@@ -49,7 +49,7 @@ type retries struct {
 }
 
 func (s *Stream) retries() retries {
-	return retries{Backoff: backoff.Backoff{Schedule: backoff.Schedule{First: s.retry.First, Longest: s.retry.Max}}, stream: s}
+	return retries{First: s.retry.First, Longest: s.retry.Max, stream: s}
 }
 
 // worked notes a success of a live read, or other progress of a read.

@@ -40,9 +40,7 @@ func (s *Stream) send(ctx context.Context, r request) (*http.Response, error) {
 	if err != nil {
 		return nil, fmt.Errorf("%s %s: %w", r.op, s.url.Redacted(), err)
 	}
-	for name, values := range r.header {
-		req.Header[name] = values
-	}
+	maps.Copy(req.Header, r.header)
 	if err := checkHeader(r.header, s.token.current()); err != nil {
 		return nil, fmt.Errorf("%s %s: %w", r.op, s.url.Redacted(), err)
 	}

@@ -200,7 +200,7 @@ func (w *backupWriter) listDamage(ctx context.Context, r *replica, missing []str
 	}
 	var notes []DamageNote
 	for _, key := range missing {
-		note := DamageNote{Damage: Damage{Key: key}, Group: r.ID()}
+		note := DamageNote{Key: key, Group: r.ID()}
 		if i := slices.IndexFunc(known, note.sameEntry); i >= 0 {
 			note.Damage = known[i].Damage // the object may be damaged rather than absent
 		}

@@ -23,7 +23,7 @@ import (
 // backUp asks for a backup, unless there is one of that name.
 func (w *world) backUp(name string) {
 	w.requests++
-	n := cold.BackupNote{BackupID: manifest.BackupID{Name: name, Request: fmt.Sprint("r", w.requests)}}
+	n := cold.BackupNote{Name: name, Request: fmt.Sprint("r", w.requests)}
 	for _, g := range w.groups() {
 		g.do(stream.Command{Op: stream.OpMetadata, Metadata: &stream.MetadataBatch{
 			Checks: []stream.MetadataCheck{{Key: n.Entry().Key}}, Sets: []stream.MetadataSet{n.Entry()},

@@ -11,7 +11,7 @@ import (
 func TestDamageReaderDecodesOnlyAfterAChange(t *testing.T) {
 	var reader cold.DamageReader
 	m := stream.NewMachine(0)
-	add := func(key string) *stream.Command { return cold.DamageNote{Damage: cold.Damage{Key: key}}.Add() }
+	add := func(key string) *stream.Command { return cold.DamageNote{Key: key}.Add() }
 	remove := func(i int) *stream.Command { return cold.DamageIn(0, m)[i].Remove() }
 	change := func(commands ...*stream.Command) {
 		t.Helper()

@@ -78,7 +78,7 @@ func (f *Flusher) finish(ctx context.Context, r *replica, term uint64) bool {
 	last := newReplica(group, &replicaSet{options: &o, count: count, jobs: newJobRunner(func() {})})
 	last.jobs.mu.lock()
 	last.published = r.published
-	pauses := backoff.Backoff{Schedule: backoff.Schedule{First: 250 * time.Millisecond}}
+	pauses := backoff.Backoff{First: 250 * time.Millisecond}
 	for ctx.Err() == nil {
 		err := own.roots.claimRoot(ctx, last, term)
 		if errors.Is(err, manifest.ErrFenced) || errors.Is(err, manifest.ErrBehind) {

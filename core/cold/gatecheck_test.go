@@ -163,7 +163,7 @@ func (w *world) backUpAs(n cold.BackupNote) {
 func TestGateNoticesADamagedBackup(t *testing.T) {
 	inWorlds(t, []string{"object", "content", "part"}, func(t *testing.T, w *world, lost string) {
 		key, request := w.stored(t, "v1/a"), time.Now().UTC().Format(manifest.RequestTime)
-		w.backUpAs(cold.BackupNote{BackupID: manifest.BackupID{Name: "b", Request: request}})
+		w.backUpAs(cold.BackupNote{Name: "b", Request: request})
 		pass(time.Minute)
 		if s := w.flusher.Stats(); s.DamagedBackups != 0 || s.BackupAge != 60 {
 			t.Errorf("before the loss: %+v", s)

@@ -7,14 +7,13 @@ import (
 	"time"
 
 	"ursula/core/cold/coldobject"
-	"ursula/core/cold/manifest"
 )
 
 // The grace period of a backup that is deleted unread must not end the warning about another one.
 func TestADeletedBackupDoesNotHideAnUnreadableOne(t *testing.T) {
 	now, key := time.Now(), coldobject.Of(0, 5).Key()
-	rotated := BackupNote{BackupID: manifest.BackupID{Name: "rotated"}, Term: 1, To: 10}
-	archived := BackupNote{BackupID: manifest.BackupID{Name: "archived"}, Term: 1, To: 10}
+	rotated := BackupNote{Name: "rotated", Term: 1, To: 10}
+	archived := BackupNote{Name: "archived", Term: 1, To: 10}
 	pins := newBackupPins([]BackupNote{rotated, archived}, time.Hour, now)
 	for _, pin := range pins.all {
 		pin.err = errors.New("a table is archived")

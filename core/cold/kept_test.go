@@ -7,7 +7,6 @@ import (
 
 	"ursula/core/cold/coldobject"
 	"ursula/core/cold/deletion"
-	"ursula/core/cold/manifest"
 )
 
 // Each round of the flusher goes through published.unneeded, so the garbage that backups keep must
@@ -17,7 +16,7 @@ func TestKeptGarbageIsSetAsideUntilItsBackupGoes(t *testing.T) {
 	p := &published{unneeded: map[string]unneededObject{}, pins: newBackupPins(nil, 0, time.Now())}
 	var notes []BackupNote
 	for day := range uint64(days) {
-		n := BackupNote{BackupID: manifest.BackupID{Name: fmt.Sprint("day-", day)}, To: (day + 1) * perDay}
+		n := BackupNote{Name: fmt.Sprint("day-", day), To: (day + 1) * perDay}
 		var ids []coldobject.ID
 		for i := range uint64(perDay) {
 			id := coldobject.ID{Object: n.To - i}

@@ -83,7 +83,7 @@ func TestAScrubNamesASavedBackupThatIsNotReadYet(t *testing.T) {
 		w := newWorld(t)
 		defer func() { w.stop() }()
 		w.stored(t, "v1/a")
-		w.backUpAs(cold.BackupNote{BackupID: manifest.BackupID{Name: "a", Request: "1"}})
+		w.backUpAs(cold.BackupNote{Name: "a", Request: "1"})
 		pass(time.Second)
 		part, err := manifest.ReadBackup(t.Context(), w.store, w.group.Backups()[0].BackupID, 0)
 		noError(t, err)

@@ -35,7 +35,7 @@ func TestAGateCheckReportsAllThatIsMissing(t *testing.T) {
 		pass(2 * testInterval)
 		w.wantReported(t, cold.Damage{Key: a}, cold.Damage{Key: b})
 
-		w.group.do(*cold.DamageNote{Damage: cold.Damage{Key: a}}.Add())
+		w.group.do(*cold.DamageNote{Key: a}.Add())
 		pass(2 * testGrace)
 		if got := w.reader.TakeDamage(); !slices.Equal(got, []cold.Damage{{Key: b}}) {
 			t.Errorf("once %s is listed, the auditor gets %+v", a, got)

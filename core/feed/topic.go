@@ -1,6 +1,7 @@
 package feed
 
 import (
+	"slices"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -124,8 +125,8 @@ func (t *topic) clearWindow() {
 // find returns the part of the window that begins at offset of incarnation id, or nil.
 // It searches from the end, because most readers need the newest entry.
 func (t *topic) find(id, offset uint64) []*Entry {
-	for i := len(t.window) - 1; i >= 0; i-- {
-		e := t.window[i]
+	for i, e := range slices.Backward(t.window) {
+
 		if e.ID != id || e.To < offset {
 			return nil
 		}

@@ -46,7 +46,7 @@ func TestOperationsOnOneBucketDoNotReadTheOthers(t *testing.T) {
 	onEachEngine(t, func(t *testing.T, n *Node) {
 		addBuckets(t, n, 100)
 		ctx, cluster := t.Context(), &countedEntries{Cluster: registryCluster(n)}
-		local := buckets.Local{Registry: namespace.Registry{Cluster: cluster}, Groups: n.groups}
+		local := buckets.Local{Cluster: cluster, Groups: n.groups}
 		cluster.Policy = buckets.NewPolicy(buckets.PolicyOptions{Groups: n.groups, Service: func() buckets.Service { return local }})
 		if err := local.Create(ctx, "first", namespace.Settings{}); err != nil || cluster.Policy.Created("old-00099") == 0 {
 			t.Fatalf("the cache is not filled: %v", err)

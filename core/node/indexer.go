@@ -344,7 +344,7 @@ const purgeWait = 10 * time.Second
 func (x *indexer) purge(ctx context.Context, tables []uint64) error {
 	waiting, cancel := context.WithTimeout(ctx, purgeWait)
 	defer cancel()
-	for pauses := (backoff.Backoff{Schedule: backoff.Schedule{First: 100 * time.Millisecond}}); ; {
+	for pauses := (backoff.Backoff{First: 100 * time.Millisecond}); ; {
 		if pauses.Failures > 0 {
 			runtime.GC() // for the tables of splits and of dropped replicas, which nobody releases
 		}

@@ -422,7 +422,7 @@ func TestANodeLearnsTheDamageOfAChildThatHasMoved(t *testing.T) {
 		m.mu.Unlock()
 		m.move(made, a.id, d.id)
 		store := a.host.store
-		note := cold.DamageNote{Damage: cold.Damage{Key: coldobject.Of(made, 1).Key()}}
+		note := cold.DamageNote{Key: coldobject.Of(made, 1).Key()}
 		if err := store.Commit(t.Context(), made, note.Add()); err != nil {
 			t.Fatal(err)
 		}

@@ -215,7 +215,7 @@ func TestTheBuiltInBucketNeedsGroup0OnlyOnceItHasHadSettings(t *testing.T) {
 			mustCreate(t, p.Node, creation(stream.Name(fmt.Sprint("v1/", i)), octets))
 		}
 		n := c.peers[0].Node
-		reachable := buckets.Local{Registry: namespace.Registry{Cluster: registryCluster(n)}, Groups: n.groups}
+		reachable := buckets.Local{Cluster: registryCluster(n), Groups: n.groups}
 		if _, err := reachable.Configure(t.Context(), stream.DefaultBucket, []byte(`{"ttl_seconds":"x"}`)); err == nil {
 			t.Fatal("invalid settings are accepted")
 		}

@@ -33,7 +33,7 @@ func TestTheBuiltInBucketKeepsItsSettingsAndUsage(t *testing.T) {
 		n = open(t, s.options(t, disk))
 		defer func() { _ = n.Close() }()
 		time.Sleep(2 * time.Second)
-		want := stream.BucketUsage{Streams: 1, Bytes: 3, Appends: 1, Written: 3, Overhead: stream.Overhead{MetadataBytes: 2}}
+		want := stream.BucketUsage{Streams: 1, Bytes: 3, Appends: 1, Written: 3, MetadataBytes: 2}
 		if got, err := n.Buckets().Usage(t.Context(), stream.DefaultBucket); err != nil || got != want {
 			t.Errorf("%+v, %v, want %+v", got, err, want)
 		}

@@ -124,7 +124,7 @@ func TestUnrecordedDamageKeepsBackups(t *testing.T) {
 		defer closeNode(t, n)
 		backUp(t, n, "b")
 		groups := n.Cold().Audit.Groups
-		note := cold.DamageNote{Damage: cold.Damage{Key: groups.Objects(0)[0].Key()}}
+		note := cold.DamageNote{Key: groups.Objects(0)[0].Key()}
 		groups.Replicas()[0].Unrecorded().Add(note)
 		wantDeletionCheck(t, n, "b", audit.ErrLastCopy)
 		groups.Replicas()[0].Unrecorded().Remove(note)

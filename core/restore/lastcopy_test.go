@@ -29,7 +29,7 @@ func loseRewritten(t *testing.T, s shared, n *node.Node) {
 		if slices.Contains(before, id) {
 			continue
 		}
-		note := cold.DamageNote{Damage: cold.Damage{Key: id.Key()}}
+		note := cold.DamageNote{Key: id.Key()}
 		err := errors.Join(s.Delete(t.Context(), id.Key()), audited.Commit(t.Context(), 1, note.Add()))
 		if err != nil {
 			t.Fatal(err)

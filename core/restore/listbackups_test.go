@@ -48,10 +48,10 @@ func TestBackupsAreListedWithoutNodes(t *testing.T) {
 		}
 		got, err := restore.ListBackups(t.Context(), s)
 		want := []restore.StoredBackup{
-			{BackupID: manifest.BackupID{Name: "empty"}},
-			{BackupID: manifest.BackupID{Name: "full"}, Missing: []string{key}},
-			{BackupID: manifest.BackupID{Name: "late"}, Missing: []string{key}},
-			{BackupID: manifest.BackupID{Name: "partial"}, Partial: true},
+			{Name: "empty"},
+			{Name: "full", Missing: []string{key}},
+			{Name: "late", Missing: []string{key}},
+			{Name: "partial", Partial: true},
 		}
 		if err != nil || !slices.EqualFunc(got, want, func(a, b restore.StoredBackup) bool {
 			return a.Name == b.Name && a.Partial == b.Partial && a.Unreadable == nil && slices.Equal(a.Missing, b.Missing)

@@ -85,7 +85,7 @@ func (b *rebuilder) flush(ctx context.Context) error {
 	}
 	for i, r := range b.ranges {
 		move := stream.Relocation{
-			FlushedRange: stream.FlushedRange{Name: r.Name, ID: r.ID, From: r.From, To: r.To, Offset: object.Offsets[i]}, Object: id.Object,
+			Name: r.Name, ID: r.ID, From: r.From, To: r.To, Offset: object.Offsets[i], Object: id.Object,
 		}
 		for _, part := range r.Parts {
 			move.Records += stream.CountRecords(part)

@@ -173,7 +173,7 @@ func (h *several) OpenChild(_ context.Context, parent uint32, child *stream.Chil
 // split, which waits for an object store that does not answer, must not delay that.
 func TestAChildOpensWhileAnotherSplitWaitsForTheObjectStore(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		host := &several{lone: lone{stored: true}, opens: make(chan uint32, 8)}
+		host := &several{stored: true, opens: make(chan uint32, 8)}
 		table, err := OpenTable(nil, 2)
 		if err != nil {
 			t.Fatal(err)

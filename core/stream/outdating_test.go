@@ -18,20 +18,20 @@ func TestWhichCommandsOutdateACheckpoint(t *testing.T) {
 		Command
 		refused, want bool
 	}{
-		{Command: Command{Op: OpCreate, ContentType: "application/json", Data: []byte("1,2,3,4,5,6,7,8,9,"), Expiry: Forever()}},
+		{Op: OpCreate, ContentType: "application/json", Data: []byte("1,2,3,4,5,6,7,8,9,"), Expiry: Forever()},
 		{Command: retain(0)},
 		{Command: fold(4), want: true},
 		{Command: fold(6)},
 		{Command: retain(2), want: true},
 		{Command: retain(4)},
 		{Command: publish(8)},
-		{Command: Command{Op: OpAppend, Close: true}},
+		{Op: OpAppend, Close: true},
 		{Command: fold(6), refused: true},
 		{Command: fold(8), want: true},
 		{Command: retain(8), want: true},
 		{Command: retain(10)}, // stops at the snapshot
 		{Command: publish(12), want: true},
-		{Command: Command{Op: OpTrim, Position: 12, Before: new(uint64)}, want: true},
+		{Op: OpTrim, Position: 12, Before: new(uint64), want: true},
 	} {
 		c := &step.Command
 		c.Name, c.ID = name, id

@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"flag"
 	"fmt"
+	"maps"
 	"strings"
 	"testing"
 
@@ -79,9 +80,7 @@ var verbs = merge(clientVerbs, forkVerbs, coldVerbs, splitVerbs, viewVerbs)
 func merge(tables ...map[string]func(*world, *args)) map[string]func(*world, *args) {
 	all := map[string]func(*world, *args){}
 	for _, table := range tables {
-		for name, verb := range table {
-			all[name] = verb
-		}
+		maps.Copy(all, table)
 	}
 	return all
 }

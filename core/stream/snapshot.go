@@ -257,7 +257,7 @@ func (x *Index) readSnapshot(r io.Reader) (_ *Machine, err error) {
 			m.Release()
 		}
 	}()
-	in := snapshotReader{restorer: restorer{m: m, local: version == localVersion}, items: itemReader{r: r}}
+	in := snapshotReader{m: m, local: version == localVersion, items: itemReader{r: r}}
 	if err := in.advance(); err != nil {
 		return nil, err
 	}

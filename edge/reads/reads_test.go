@@ -153,7 +153,7 @@ func TestReadersMayWait(t *testing.T) {
 func TestTheBucketStandsIn(t *testing.T) {
 	down := fmt.Errorf("%w: all nodes are down", store.ErrUnavailable)
 	for _, connected := range []bool{true, false} {
-		nodes, b := &fake{err: down}, &bucket{fake: fake{info: stream.Info{Name: "v1/a", ID: 5, Tail: 11, Age: 3}}}
+		nodes, b := &fake{err: down}, &bucket{info: stream.Info{Name: "v1/a", ID: 5, Tail: 11, Age: 3}}
 		r := reads.New(reads.Options{
 			Nodes: nodes, Reachable: func() bool { return connected }, Current: func() bool { return false },
 		})
@@ -205,7 +205,7 @@ func TestNoOldStateLooksWhole(t *testing.T) {
 				Nodes: &fake{err: store.ErrUnavailable}, Reachable: func() bool { return false },
 				Current: func() bool { return false }, ServeStale: row.stale,
 			})
-			r.Use(&bucket{fake: fake{info: stream.Info{Name: "v1/a", ID: 5, Tail: 9, Age: 3, Closed: row.closed}}})
+			r.Use(&bucket{info: stream.Info{Name: "v1/a", ID: 5, Tail: 9, Age: 3, Closed: row.closed}})
 			if _, err := r.Read(t.Context(), "v1/a", row.request); (err == nil) != row.answers {
 				t.Errorf("read: %v", err)
 			}
@@ -234,7 +234,7 @@ func TestNodesThatGoAwayAreNotWaitedFor(t *testing.T) {
 			Nodes: hanging{}, Reachable: func() bool { return time.Since(began) < 700*time.Millisecond },
 			Current: func() bool { return false },
 		})
-		r.Use(&bucket{fake: fake{info: stream.Info{Name: "v1/a", ID: 5, Tail: 9, Closed: true}}})
+		r.Use(&bucket{info: stream.Info{Name: "v1/a", ID: 5, Tail: 9, Closed: true}})
 		if _, err := r.Read(t.Context(), "v1/a", store.ReadRequest{Max: 99}); err != nil || time.Since(began) > 2*time.Second {
 			t.Errorf("after %v: %v", time.Since(began), err)
 		}
@@ -299,7 +299,7 @@ func TestAnAppendDoesNotHideATrim(t *testing.T) {
 // is from before.
 func TestADeletedStreamStaysAway(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		b := &bucket{fake: fake{info: stream.Info{Name: "v1/a", ID: 5, Tail: 9, Closed: true}}}
+		b := &bucket{info: stream.Info{Name: "v1/a", ID: 5, Tail: 9, Closed: true}}
 		r := reads.New(reads.Options{
 			Nodes: &fake{err: store.ErrUnavailable}, Reachable: func() bool { return false },
 			Current: func() bool { return false }, ServeStale: true,

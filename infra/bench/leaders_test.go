@@ -52,7 +52,7 @@ func TestRequestsGoToLeaders(t *testing.T) {
 		Reopen{Streams: 6, Messages: 2, Size: 50},
 	}
 	if runtime.GOOS == "linux" {
-		workloads = append(workloads, Tokens{TokenShape: TokenShape{Size: 50}, Rate: 400})
+		workloads = append(workloads, Tokens{Size: 50, Rate: 400})
 	}
 	for _, w := range workloads {
 		target, streams := redirecting(t)

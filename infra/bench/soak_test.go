@@ -21,7 +21,7 @@ func TestSoakMeasuresTwoWindows(t *testing.T) {
 		return f.Value
 	}
 	for d := 200 * time.Millisecond; ; d *= 4 { // where nobody has time, a brief run does nothing
-		s := Soak{Append: Append{Streams: 6, Connections: 2, Payload: 5000, ContentType: "application/json", Rate: 200},
+		s := Soak{Streams: 6, Connections: 2, Payload: 5000, ContentType: "application/json", Rate: 200,
 			First: d, Dir: t.TempDir(), Followers: 3, Replay: Replay{Readers: 1, Rate: 1},
 			Watch: func(ctx context.Context) { sleep(ctx, d) }}
 		first, rest, err := s.Windows(t.Context(), target, Options{Duration: time.Hour})

@@ -14,7 +14,7 @@ func TestEveryTokenIsAcknowledgedAndDelivered(t *testing.T) {
 	for name, target := range map[string]Target{"HTTP": toServer(t, clienttest.New(t)), "JetStream": startJetStream(t, 1<<30)} {
 		// A stream's appends are at most 12 ms apart, so each of the two has at least four in the
 		// window, however late they are sent.
-		r, err := Tokens{TokenShape: TokenShape{Size: 50, Batch: 3, Pace: 100}, Rate: 200}.Run(t.Context(), target, brief())
+		r, err := Tokens{Size: 50, Batch: 3, Pace: 100, Rate: 200}.Run(t.Context(), target, brief())
 		if f, _ := r.Figure("throughput"); err != nil || f.Value < 8/brief().Duration.Seconds() {
 			t.Errorf("%s: %+v, %v", name, r.Figures, err)
 		}
@@ -22,7 +22,7 @@ func TestEveryTokenIsAcknowledgedAndDelivered(t *testing.T) {
 }
 
 func TestARefusedTokenEndsTheRun(t *testing.T) {
-	if _, err := (Tokens{TokenShape: TokenShape{Size: 100_000, Pace: 200}, Rate: 200}).Run(t.Context(), startJetStream(t, 200_000), brief()); err == nil {
+	if _, err := (Tokens{Size: 100_000, Pace: 200, Rate: 200}).Run(t.Context(), startJetStream(t, 200_000), brief()); err == nil {
 		t.Error("a full store took every token")
 	}
 }

@@ -40,7 +40,7 @@ const maxConnect = 4 << 10
 // serveLoopback opens a stream to the peer for each connection of this process's server.
 func (x *proxy) serveLoopback(p *peer) {
 	unidentified := make(chan struct{}, maxUnidentified)
-	pause := backoff.Backoff{Schedule: backoff.Schedule{First: 50 * time.Millisecond, Longest: time.Second}}
+	pause := backoff.Backoff{First: 50 * time.Millisecond, Longest: time.Second}
 	for {
 		local, err := p.listener.Accept()
 		if errors.Is(err, net.ErrClosed) {

@@ -125,8 +125,8 @@ func (s *server) scrape() map[string]*dto.MetricFamily {
 func number(v reflect.Value, count *int64) {
 	switch v.Kind() {
 	case reflect.Struct:
-		for i := range v.NumField() {
-			number(v.Field(i), count)
+		for _, field := range v.Fields() {
+			number(field, count)
 		}
 	case reflect.Array, reflect.Slice:
 		for i := range v.Len() {

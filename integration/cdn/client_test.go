@@ -3,6 +3,7 @@ package cdn
 import (
 	"fmt"
 	"io"
+	"maps"
 	"net/http"
 	"testing"
 
@@ -71,9 +72,7 @@ func (c *client) try(t *testing.T, target string) (wire.Reply, error) {
 // that came.
 func renew(known, fresh wire.Reply) wire.Reply {
 	head := known.Header.Clone()
-	for name, values := range fresh.Header {
-		head[name] = values
-	}
+	maps.Copy(head, fresh.Header)
 	return wire.Reply{Status: known.Status, Header: head, Body: known.Body}
 }
 

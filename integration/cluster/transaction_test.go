@@ -22,7 +22,7 @@ type bookkeeper struct {
 
 func newBookkeeper(t *testing.T, c *Cluster, key string) *bookkeeper {
 	t.Helper()
-	b := &bookkeeper{scribe: scribe{line: 100}, key: key}
+	b := &bookkeeper{line: 100, key: key}
 	b.meet(c)
 	for _, stream := range booked {
 		if err := b.insist(t.Context(), func(ctx context.Context, client *wire.Client) (wire.Reply, error) {

@@ -6,6 +6,7 @@ import (
 	"encoding/base64"
 	"encoding/json"
 	"io"
+	"maps"
 	"net"
 	"net/http"
 	"strings"
@@ -105,9 +106,7 @@ func (b Balancer) respond(w http.ResponseWriter, response *http.Request) {
 	for name, value := range answer.Headers {
 		w.Header().Set(name, value)
 	}
-	for name, values := range answer.MultiValueHeaders {
-		w.Header()[name] = values
-	}
+	maps.Copy(w.Header(), answer.MultiValueHeaders)
 	body := []byte(answer.Body)
 	if answer.IsBase64Encoded {
 		if body, err = base64.StdEncoding.DecodeString(answer.Body); err != nil {

@@ -15,9 +15,8 @@ func written() (*model, []*state) {
 	s := newStream("s")
 	var states []*state
 	for i := range 4 {
-		w := &state{Before: s.Last, Life: s.Last.Life, Count: i + 1, Attempts: 1, Op: linear.Op{
-			Stream: "s", Kind: linear.Append, Token: linear.Token{Client: 1, Seq: i}, Size: 100, Tail: int64(100 * (i + 1)),
-		}}
+		w := &state{Before: s.Last, Life: s.Last.Life, Count: i + 1, Attempts: 1,
+			Stream: "s", Kind: linear.Append, Token: linear.Token{Client: 1, Seq: i}, Size: 100, Tail: int64(100 * (i + 1))}
 		if w.Record = w; i == 0 {
 			w.Kind, w.Life, w.Inherits, w.Base = linear.Create, w, []linear.Token{w.Token}, w.Tail
 		}
@@ -28,7 +27,7 @@ func written() (*model, []*state) {
 
 // forkOf returns the creation of a fork.
 func forkOf(source *state) *state {
-	fork := &state{Before: new(state), Forked: source, Record: source.Record, Op: linear.Op{Stream: "f", Kind: linear.Create}}
+	fork := &state{Before: new(state), Forked: source, Record: source.Record, Stream: "f", Kind: linear.Create}
 	fork.Life = fork
 	return fork
 }
@@ -73,7 +72,7 @@ func TestOnlyAListedForkWithoutSourceAndAppendsMayBeLost(t *testing.T) {
 	}{{false, 0, listed, true}, {false, 0, "", false}, {true, 0, listed, false}, {false, 1, listed, false}} {
 		fork := []*state{created}
 		if m.of(source).safe = c.safe; c.own > 0 {
-			fork[0] = &state{Before: created, Life: created, Op: linear.Op{Stream: "f", Kind: linear.Append, Size: 100, Tail: 100}}
+			fork[0] = &state{Before: created, Life: created, Stream: "f", Kind: linear.Append, Size: 100, Tail: 100}
 			fork[0].Record = fork[0]
 		}
 		if _, err := m.match("f", gone, fork, c.report); (err == nil) != c.ok {

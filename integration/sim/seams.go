@@ -111,7 +111,7 @@ func (s *seams) fateOf(m message) fate {
 	if !m.betweenServers {
 		return fate{}
 	}
-	e := s.decide(call{callKind: callKind{seam: peerSeam, name: m.kind}, from: m.from, possible: buggify.Refused})
+	e := s.decide(call{seam: peerSeam, name: m.kind, from: m.from, possible: buggify.Refused})
 	return fate{drop: e.fault != 0, delay: e.delay}
 }
 

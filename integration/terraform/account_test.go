@@ -5,6 +5,7 @@ import (
 	"encoding/json"
 	"fmt"
 	"io"
+	"maps"
 	"net/http"
 	"net/http/httptest"
 	"net/url"
@@ -222,9 +223,7 @@ func (a *account) relay(w http.ResponseWriter, action string, request []byte, re
 		http.Error(w, fmt.Sprintf("moto failed at %s: %v", action, err), http.StatusTeapot)
 		return
 	}
-	for name, values := range response.Header {
-		w.Header()[name] = values
-	}
+	maps.Copy(w.Header(), response.Header)
 	if completed := a.complete(action, request, body); completed != nil {
 		body = completed
 		w.Header().Del("Content-Length")

@@ -15,7 +15,6 @@ import (
 	"ursula/cmd/ursula/daemon"
 	"ursula/cmd/ursula/usage"
 	"ursula/control/agent"
-	"ursula/control/agent/ca"
 	"ursula/control/agent/datadir"
 	"ursula/control/agent/host"
 	"ursula/control/membership"
@@ -79,7 +78,7 @@ func (f *flags) run(cmd *cobra.Command) error {
 	}
 	o.Files = &host.Files{S3: m.S3, Program: f.program, Settings: f.settings, Fetched: filepath.Join(f.state, "program")}
 	o.Certificates = host.Certificates{
-		Files: ca.Files{FS: vfs.OS{}, Dir: filepath.Join(filepath.Dir(f.settings), "tls"), Node: f.node}, Data: f.data, Region: m.S3.Region,
+		FS: vfs.OS{}, Dir: filepath.Join(filepath.Dir(f.settings), "tls"), Node: f.node, Data: f.data, Region: m.S3.Region,
 	}
 	o.AlarmAfter, o.Log = f.alarmAfter, slog.New(slog.NewTextHandler(cmd.ErrOrStderr(), nil))
 	a, err := agent.New(o)

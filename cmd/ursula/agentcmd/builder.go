@@ -204,10 +204,9 @@ func (c coldStore) describe(s agent.Settings) coldstore.Description {
 	if err != nil {
 		pathStyle = c.PathStyle
 	}
-	return coldstore.Description{URL: strings.TrimSuffix(s["cold"], "/"), S3: coldstore.S3{
+	return coldstore.Description{URL: strings.TrimSuffix(s["cold"], "/"),
 		Endpoint: cmp.Or(s["s3-endpoint"], c.Endpoint), Region: cmp.Or(s["s3-region"], c.Region),
-		KMSKey: cmp.Or(s["s3-kms-key"], c.KMSKey), PathStyle: pathStyle,
-	}}
+		KMSKey: cmp.Or(s["s3-kms-key"], c.KMSKey), PathStyle: pathStyle}
 }
 
 // Use implements agent.ColdStore.

@@ -23,7 +23,7 @@ func TestStoreOfACommand(t *testing.T) {
 	t.Setenv("URSULA_S3_ENDPOINT", "https://from-env")
 	t.Setenv("URSULA_S3_REGION", "env-1")
 	got, err := loadStore(t, "s3://bucket/p", "--s3-region=flag-1", "--s3-path-style")
-	want := coldstore.Description{URL: "s3://bucket/p", S3: coldstore.S3{Endpoint: "https://from-env", Region: "flag-1", PathStyle: true}}
+	want := coldstore.Description{URL: "s3://bucket/p", Endpoint: "https://from-env", Region: "flag-1", PathStyle: true}
 	if err != nil || got != want {
 		t.Errorf("got %+v, %v; want %+v", got, err, want)
 	}

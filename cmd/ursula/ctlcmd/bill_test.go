@@ -9,7 +9,7 @@ import (
 )
 
 func TestBills(t *testing.T) {
-	s := admin.Status{Status: placement.Status{Members: []placement.MemberStatus{{ID: "1"}, {ID: "2"}}}}
+	s := admin.Status{Members: []placement.MemberStatus{{ID: "1"}, {ID: "2"}}}
 	var out strings.Builder
 	if err := printBills(&out, s); err != nil || out.String() != "" {
 		t.Errorf("%v, printed %q without a bill", err, out.String())

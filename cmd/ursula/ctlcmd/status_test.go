@@ -14,7 +14,7 @@ import (
 )
 
 func TestTheStatusTellsOfSplits(t *testing.T) {
-	s := admin.Status{Status: placement.Status{Groups: []placement.GroupStatus{{ID: 0}, {ID: 1, Into: 3}, {ID: 2}}}}
+	s := admin.Status{Groups: []placement.GroupStatus{{ID: 0}, {ID: 1, Into: 3}, {ID: 2}}}
 	var out strings.Builder
 	if err := printStatus(&out, s, false); err != nil || !strings.Contains(out.String(), "\nSPLITTING\ngroup 1, into 1 and 3\n") {
 		t.Errorf("%v\n%s", err, out.String())
@@ -23,7 +23,7 @@ func TestTheStatusTellsOfSplits(t *testing.T) {
 
 // A client chooses the key, which must not be able to control the operator's terminal.
 func TestTheStatusNamesADominantKey(t *testing.T) {
-	s := admin.Status{Status: placement.Status{Groups: []placement.GroupStatus{{ID: 0}, {ID: 1, DominantKey: "acme/\u009b2J\u202ejobs"}}}}
+	s := admin.Status{Groups: []placement.GroupStatus{{ID: 0}, {ID: 1, DominantKey: "acme/\u009b2J\u202ejobs"}}}
 	const want = "\nNOT SPLIT\n" + `group 1 is too large, but most of it has the affinity key "acme/\u009b2J\u202ejobs"` + "\n"
 	var out strings.Builder
 	if err := printStatus(&out, s, false); err != nil || !strings.HasSuffix(out.String(), want) {
@@ -46,7 +46,7 @@ func TestAnEmptyStatusProvesNothing(t *testing.T) {
 func TestAnErrorWithSeveralCausesTakesOneLineOfTheStatus(t *testing.T) {
 	full := placement.MemberStatus{Reachable: true, Disk: "d", Health: placement.Health{Unfit: "no room\nwrite failed"}}
 	full.ID, full.State = "1", membership.Active
-	s := admin.Status{Status: placement.Status{Members: []placement.MemberStatus{full}, Groups: []placement.GroupStatus{{Leader: "1"}}}}
+	s := admin.Status{Members: []placement.MemberStatus{full}, Groups: []placement.GroupStatus{{Leader: "1"}}}
 	var out strings.Builder
 	if err := printStatus(&out, s, false); err != nil || strings.Count(out.String(), "no room; write failed\n") != 2 {
 		t.Errorf("%v; want the reason in the verdict and in the table:\n%s", err, out.String())

@@ -67,8 +67,8 @@ func TestTheGoClientUsesTheExtensions(t *testing.T) {
 
 	other := createWith(t, b, "run/b", inJSON, "")
 	operations := []durable.Operation{
-		{Stream: "b", Data: []byte("1"), Condition: durable.Condition{AppendOptions: asJSON}},
-		{Stream: "a b", Data: []byte("5"), Condition: durable.Condition{AppendOptions: asJSON, ETag: `"other"`}},
+		{Stream: "b", Data: []byte("1"), AppendOptions: asJSON},
+		{Stream: "a b", Data: []byte("5"), AppendOptions: asJSON, ETag: `"other"`},
 	}
 	if _, err := b.Transact(ctx, "run", operations...); !errors.Is(err, durable.ErrPrecondition) {
 		t.Error(err)

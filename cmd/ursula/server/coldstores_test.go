@@ -157,7 +157,7 @@ func TestStoreThatLosesRacesIsRefused(t *testing.T) {
 	o, proxy := s3test.Options(t, server), s3proxy.Start(t, server)
 	k := smallHot(plain(t))
 	k.Cold.Store = coldstore.Description{
-		URL: "s3://" + o.Bucket + "/" + o.Prefix, S3: coldstore.S3{Endpoint: proxy.URL, PathStyle: true},
+		URL: "s3://" + o.Bucket + "/" + o.Prefix, Endpoint: proxy.URL, PathStyle: true,
 	}
 	proxy.Set(s3proxy.Rule{Op: s3proxy.Put, Key: "/check/", Fault: func(w http.ResponseWriter, r *http.Request, _ http.Handler) {
 		_, _ = io.Copy(io.Discard, r.Body)

@@ -30,7 +30,7 @@ func mockStore(t *testing.T, q s3test.Quirks) (coldstore.Description, *s3test.Mo
 	mock := s3test.NewMock(q)
 	server := httptest.NewServer(mock)
 	t.Cleanup(server.Close)
-	return coldstore.Description{URL: "s3://bucket/p", S3: coldstore.S3{Endpoint: server.URL, PathStyle: true}}, mock
+	return coldstore.Description{URL: "s3://bucket/p", Endpoint: server.URL, PathStyle: true}, mock
 }
 
 // ctlCold runs `ursula ctl cold` against a server.

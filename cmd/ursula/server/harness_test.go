@@ -64,7 +64,7 @@ func inS3(t *testing.T) coldstore.Description {
 	if err := errors.Join(err, os.WriteFile(next, trusted.pem, 0o600), os.Rename(next, trusted.path), os.Setenv("AWS_CA_BUNDLE", trusted.path)); err != nil {
 		t.Fatal(err)
 	}
-	return coldstore.Description{URL: "s3://" + server.NewBucket(t) + "/test", S3: coldstore.S3{Endpoint: server.URL, PathStyle: true}}
+	return coldstore.Description{URL: "s3://" + server.NewBucket(t) + "/test", Endpoint: server.URL, PathStyle: true}
 }
 
 // greeting takes what a server says when it serves, and hands on its address.

@@ -91,7 +91,7 @@ func TestMemberWithoutItsStoreIsNotWhole(t *testing.T) {
 	nowhere := "http://" + harness.Address(t, "127.0.0.1")
 	for i, s := range run(t, trio(t, func() config.Config {
 		k := plain(t)
-		k.Cold.Store = coldstore.Description{URL: "s3://bucket/prefix", S3: coldstore.S3{Endpoint: nowhere, PathStyle: true}}
+		k.Cold.Store = coldstore.Description{URL: "s3://bucket/prefix", Endpoint: nowhere, PathStyle: true}
 		return k
 	})...) {
 		if cold := s.stores.Peers.Report(); cold.Complete() {

@@ -26,7 +26,7 @@ func NewRecover() *cobra.Command { return thisMachine().Recover() }
 
 // Recover returns `recover` for a machine.
 func (m Machine) Recover() *cobra.Command {
-	r := recovery{restoration: restoration{Machine: m}}
+	r := recovery{Machine: m}
 	cmd := &cobra.Command{
 		Use:   "recover --data DIR [--data DIR]...",
 		Short: "Create the first node of a new cluster from surviving data directories",

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"maps"
 	"math/rand/v2"
 	"net/http"
 	"net/http/httptest"
@@ -274,9 +275,7 @@ func TestLostAnswersRepeatNothing(t *testing.T) {
 			if next.ServeHTTP(answer, r); answer.Code == http.StatusOK && stored.Add(1) <= 2 {
 				panic(http.ErrAbortHandler)
 			}
-			for name, values := range answer.Header() {
-				w.Header()[name] = values
-			}
+			maps.Copy(w.Header(), answer.Header())
 			w.WriteHeader(answer.Code)
 			_, _ = answer.Body.WriteTo(w)
 		})

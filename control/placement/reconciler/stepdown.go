@@ -24,7 +24,7 @@ func (k *Reconciler) StepDown(ctx context.Context) error {
 	// The loop below wakes the reconciler again and again. Without a pause, the loop and the
 	// reconciler would use a whole CPU core while no other member is able to take over the
 	// leaderships.
-	pause := backoff.Backoff{Schedule: backoff.Schedule{First: 2 * time.Millisecond, Longest: 250 * time.Millisecond}}
+	pause := backoff.Backoff{First: 2 * time.Millisecond, Longest: 250 * time.Millisecond}
 	for k.leadsAny() {
 		if !k.hasCandidate() {
 			return ErrNoCandidate

@@ -64,7 +64,7 @@ func TestPurgeKeepsWhatMayRepairDamage(t *testing.T) {
 		if c.current != nil {
 			write(p.Current, bad, c.current(content))
 		}
-		p.Damage = []cold.DamageNote{{Damage: cold.Damage{Key: bad, Length: 100}, Group: 1}}
+		p.Damage = []cold.DamageNote{{Key: bad, Length: 100, Group: 1}}
 		old, content := coldObject(t, c.number, c.incarnation, c.from)
 		write(p.Former, old, content)
 		if c.copied {

@@ -43,7 +43,7 @@ type Catalog interface {
 // returns false if ctx is done first. It may be called only once.
 func (b *Store) Run(ctx context.Context, c Catalog) bool {
 	_ = backoff.Sleep(ctx, b.options.StartDelay)
-	pause := backoff.Backoff{Schedule: backoff.Schedule{Longest: maxRoundPause}}
+	pause := backoff.Backoff{Longest: maxRoundPause}
 	for ctx.Err() == nil {
 		began := time.Now()
 		left, err := b.round(ctx, c)

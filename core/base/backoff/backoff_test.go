@@ -14,7 +14,7 @@ func TestPausesDoubleUpToTheLongest(t *testing.T) {
 }
 
 func TestBackoffVariesByAFifth(t *testing.T) {
-	b := Backoff{Schedule: Schedule{First: 100, Longest: 150}}
+	b := Backoff{First: 100, Longest: 150}
 	for range 100 {
 		b.Reset()
 		for _, want := range []time.Duration{100, 150, 150} {

@@ -55,7 +55,7 @@ func TestADeniedObjectKeepsOnlyItsOwnNote(t *testing.T) {
 	l, store := &leader{needed: []coldobject.ID{{Object: 1}, {Object: 2}, {Object: 3}}}, newDenying(t)
 	for _, id := range l.needed {
 		must(t, store.Put(t.Context(), id.Key(), []byte("repaired")))
-		must(t, l.Commit(t.Context(), 0, cold.DamageNote{Damage: cold.Damage{Key: id.Key()}}.Add()))
+		must(t, l.Commit(t.Context(), 0, cold.DamageNote{Key: id.Key()}.Add()))
 	}
 	o := Options{Groups: l, Objects: store, Commit: l.Commit, Log: slog.New(slog.DiscardHandler)}
 	(&checker{Auditor: new(Auditor), Options: o}).recheckObjects(t.Context())

@@ -38,7 +38,7 @@ func TestAFollowersFindingOutlivesIt(t *testing.T) {
 		}
 		must(t, store.Put(t.Context(), id.Key(), []byte("this is not what was written, and has no footer either")))
 		run(follower{l}, 2*checkEvery, cold.Damage{Key: id.Key()}, cold.Damage{Key: id.Key(), Anywhere: true})
-		must(t, l.Commit(t.Context(), 0, cold.DamageNote{Damage: cold.Damage{Key: id.Key()}, Member: "removed"}.Add()))
+		must(t, l.Commit(t.Context(), 0, cold.DamageNote{Key: id.Key(), Member: "removed"}.Add()))
 
 		want := cold.Damage{Key: id.Key(), Index: true}
 		if got := run(l, every).Objects(); !slices.Equal(got, []cold.Damage{want}) {
@@ -116,7 +116,7 @@ func TestSlowCommitsLoseNoNote(t *testing.T) {
 
 func TestRecordAllFailsUntilTheListHasTheDamage(t *testing.T) {
 	l := &leader{leaderless: true}
-	o, notes := Options{Groups: l, Commit: l.Commit}, []cold.DamageNote{{Damage: cold.Damage{Key: "object"}}}
+	o, notes := Options{Groups: l, Commit: l.Commit}, []cold.DamageNote{{Key: "object"}}
 	if err := o.RecordAll(t.Context(), notes); err == nil {
 		t.Error("no error without a leader")
 	}

@@ -42,7 +42,7 @@ type family struct {
 type backedUp struct{ *leader }
 
 func (backedUp) Backups() []cold.BackupNote {
-	return []cold.BackupNote{{BackupID: manifest.BackupID{Name: "old", Request: "r"}, To: 1}}
+	return []cold.BackupNote{{Name: "old", Request: "r", To: 1}}
 }
 
 type secondGroup struct{ *leader }
@@ -108,7 +108,7 @@ func TestAnUnreadableBackupKeepsOnlyNotesOfLostObjects(t *testing.T) {
 		repaired, lost := coldobject.ID{Object: 1}.Key(), coldobject.ID{Object: 2}.Key()
 		must(t, store.Put(t.Context(), repaired, []byte("x")))
 		for _, key := range []string{repaired, lost} {
-			must(t, f.Commit(t.Context(), 0, cold.DamageNote{Damage: cold.Damage{Key: key}}.Add()))
+			must(t, f.Commit(t.Context(), 0, cold.DamageNote{Key: key}.Add()))
 		}
 		requireLost(t, a, every+checkEvery, lost)
 	})
@@ -120,7 +120,7 @@ func TestARecheckAsksForAnUnreadableBackupABoundedNumberOfTimes(t *testing.T) {
 			f := family{new(leader), new(leader)}
 			_, store := auditedWithArchivedBackup(t, f)
 			for i := range notes {
-				must(t, f.Commit(t.Context(), 0, cold.DamageNote{Damage: cold.Damage{Key: coldobject.Of(0, i+1).Key()}}.Add()))
+				must(t, f.Commit(t.Context(), 0, cold.DamageNote{Key: coldobject.Of(0, i+1).Key()}.Add()))
 			}
 			time.Sleep(every + checkEvery)
 			if reads := store.reads.Load(); reads > batch+1 {

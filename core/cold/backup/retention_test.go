@@ -12,7 +12,7 @@ import (
 func attemptAt(hour int, state attemptState) attempt {
 	uptime := time.Duration(hour) * time.Hour
 	stamp := time.Date(2000, 1, 3, 0, 0, 0, 0, time.UTC).Add(uptime).Format(manifest.RequestTime)
-	return attempt{BackupID: manifest.BackupID{Name: stamp, Request: stamp}, State: state, Uptime: uptime}
+	return attempt{Name: stamp, Request: stamp, State: state, Uptime: uptime}
 }
 
 func TestTheExampleOfRetention(t *testing.T) {

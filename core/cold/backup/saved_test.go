@@ -21,7 +21,7 @@ func TestASavedBackupIsJudgedByItsParts(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		note := cold.BackupNote{BackupID: manifest.BackupID{Name: "before-loss-20000101T000000Z", Request: "20000101T000000Z"}, To: 1}
+		note := cold.BackupNote{Name: "before-loss-20000101T000000Z", Request: "20000101T000000Z", To: 1}
 		id := manifest.StoreIdentity{Store: "store", Groups: 3, Epoch: 1}
 		if err := errors.Join(manifest.Claim(ctx, store, id), g.Commit(ctx, 0, note.Command(note.Entry()))); err != nil {
 			t.Fatal(err)
@@ -31,7 +31,7 @@ func TestASavedBackupIsJudgedByItsParts(t *testing.T) {
 			missing  int
 			complete bool
 		}{{0, 0, false}, {1, 0, false}, {2, 0, true}, {2, 1, false}} {
-			part := &manifest.BackupPart{Root: manifest.Root{Group: step.group}, To: 1, BackupDamage: manifest.BackupDamage{Missing: step.missing}}
+			part := &manifest.BackupPart{Root: manifest.Root{Group: step.group}, To: 1, Missing: step.missing}
 			if err := manifest.WriteBackup(ctx, store, note.BackupID, part); err != nil {
 				t.Fatal(err)
 			}

@@ -122,7 +122,7 @@ func (s *Scheduler) Run(ctx context.Context) {
 	s.mu.Lock()
 	s.started, s.counted = time.Now(), time.Now()
 	s.mu.Unlock()
-	polls := backoff.Backoff{Schedule: backoff.Schedule{First: firstPoll, Longest: min(s.tick(), time.Minute)}}
+	polls := backoff.Backoff{First: firstPoll, Longest: min(s.tick(), time.Minute)}
 	var version uint64
 	var warned time.Time
 	for backoff.Sleep(ctx, polls.Next()) == nil {
@@ -257,10 +257,10 @@ func (s *Scheduler) begin(ctx context.Context, r *record, schedules retention) (
 	stamp := now.UTC().Format(manifest.RequestTime)
 	r.Began, r.Retry = due.Unix(), false
 	r.Backups = append(r.Backups, attempt{
-		BackupID: manifest.BackupID{Name: scheduledPrefix + stamp, Request: NewRequest(now)},
-		State:    stateRequested,
-		Uptime:   r.Uptime,
-		Extra:    r.tooSoon(s.Schedule),
+		Name: scheduledPrefix + stamp, Request: NewRequest(now),
+		State:  stateRequested,
+		Uptime: r.Uptime,
+		Extra:  r.tooSoon(s.Schedule),
 	})
 	return true, nil
 }

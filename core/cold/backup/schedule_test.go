@@ -186,11 +186,11 @@ func (c *cluster) start(node int64) (s *backup.Scheduler, stop func()) {
 
 func (c *cluster) scheduler(node int64) *backup.Scheduler {
 	return &backup.Scheduler{
-		Schedule: backup.Schedule{Interval: interval, Keep: keep},
-		Manager:  c.manager(),
-		Leads:    func() bool { return c.leader.Load() == node || c.leader.Load() == everyNode },
-		Now:      func() time.Time { return time.Now().Round(0).Add(time.Duration(c.offset.Load())) },
-		Log:      slog.New(slog.DiscardHandler),
+		Interval: interval, Keep: keep,
+		Manager: c.manager(),
+		Leads:   func() bool { return c.leader.Load() == node || c.leader.Load() == everyNode },
+		Now:     func() time.Time { return time.Now().Round(0).Add(time.Duration(c.offset.Load())) },
+		Log:     slog.New(slog.DiscardHandler),
 	}
 }
 

@@ -179,7 +179,7 @@ func (g *Guard) openOnceClaimed(ctx context.Context) {
 // verify repeats tryVerify until it succeeds, the node must stop, or ctx is done.
 func (g *Guard) verify(ctx context.Context) (id manifest.StoreIdentity, ok bool) {
 	o := &g.options
-	failures := backoff.Backoff{Schedule: backoff.Schedule{Longest: answerTimeout}}
+	failures := backoff.Backoff{Longest: answerTimeout}
 	for {
 		id, err := g.tryVerify(ctx)
 		switch {

@@ -80,7 +80,7 @@ func Run(ctx context.Context, c Cluster, o Options) (Summary, error) {
 	if o.Progress == nil {
 		o.Progress = new(Progress)
 	}
-	r := &run{Options: o, memory: semaphore.NewWeighted(bytesAtOnce), reporter: reporter{emit: o.Report}}
+	r := &run{Options: o, memory: semaphore.NewWeighted(bytesAtOnce), emit: o.Report}
 	r.cluster = patient{c, r.report}
 	d, err := r.cluster.Describe(ctx)
 	if err != nil {

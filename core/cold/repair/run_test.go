@@ -69,7 +69,7 @@ func (c *cluster) lose(i int) {
 		c.t.Fatal(err)
 	}
 	want := search.Stream{Name: name, ID: 7, Tail: streamBytes}.Want(0, streamBytes, id, 0)
-	c.objects[id.Key()] = &lost{Range: repair.Range{Want: want, Key: id.Key(), FromOffset: "first", ToOffset: "last"}, live: streamBytes, data: data, content: bytes.Join(built.Parts, nil)}
+	c.objects[id.Key()] = &lost{Want: want, Key: id.Key(), FromOffset: "first", ToOffset: "last", live: streamBytes, data: data, content: bytes.Join(built.Parts, nil)}
 }
 
 // copies returns a store with the lost objects. If block is not negative, that block of each is

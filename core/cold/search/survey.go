@@ -110,7 +110,7 @@ func (s *survey) readRoot(ctx context.Context, key string) (root *manifest.Root,
 // SharesLog reports whether the root of a backup's part is known to be a state of a log of one of
 // the origins, as the proof ByLineage requires.
 func SharesLog(ctx context.Context, store objstore.Store, root manifest.Root, origins []*Origin) (bool, error) {
-	s := survey{Place: Place{Store: store}}
+	s := survey{Store: store}
 	if err := s.recallLineage(ctx, &root); err != nil {
 		return false, err
 	}

@@ -74,7 +74,7 @@ func New(l net.Listener, options Options) *Listener {
 // Accept returns the next connection. It fails only if the listener is closed, and
 // retries after other errors. Only one goroutine may call it.
 func (l *Listener) Accept() (net.Conn, error) {
-	pause := backoff.Backoff{Schedule: backoff.Schedule{First: 5 * time.Millisecond, Longest: time.Second}}
+	pause := backoff.Backoff{First: 5 * time.Millisecond, Longest: time.Second}
 	for {
 		conn, err := l.Listener.Accept()
 		switch {

@@ -74,7 +74,7 @@ func TestAChangeGetsPastLargePagesThatLackMemory(t *testing.T) {
 			synctest.Wait()
 		}
 		for range 2 * maxReads {
-			rs.backlog = append(rs.backlog, &cursor{Start: Start{Name: "large"}})
+			rs.backlog = append(rs.backlog, &cursor{Name: "large"})
 		}
 		start()
 		rs.changed = []*cursor{{}, {}}

@@ -32,7 +32,7 @@ type loop struct {
 }
 
 func newLoop(s *Server) *loop {
-	l := &loop{server: s, polled: make(map[uint32]*conn), mailbox: mailbox{wake: make(chan struct{}, 1)}}
+	l := &loop{server: s, polled: make(map[uint32]*conn), wake: make(chan struct{}, 1)}
 	if s.options.Async != nil {
 		l.handler = s.options.Async()
 	}

@@ -50,7 +50,7 @@ func (ps *foldPauses) change(name stream.Name, change func(*foldPause)) {
 	ps.mu.Lock()
 	defer ps.mu.Unlock()
 	if ps.streams[name] == nil && len(ps.streams) < maxPaused {
-		ps.streams[name] = &foldPause{Cooldown: backoff.Cooldown{Schedule: backoff.Schedule{First: firstPause, Longest: longestPause}, Until: time.Now()}}
+		ps.streams[name] = &foldPause{First: firstPause, Longest: longestPause, Until: time.Now()}
 	}
 	if p := ps.streams[name]; p != nil {
 		change(p)

@@ -30,7 +30,7 @@ type Engine struct {
 
 // New returns the engine of the given group. self is the id of this node.
 func New(id uint32, self string, local Local, calls rpc.Caller, readIndex *ReadIndex, clock func() int64) *Engine {
-	return &Engine{Local: local, sender: sender{id: id, calls: calls, counts: new(Stats)}, self: self, readIndex: readIndex, clock: clock}
+	return &Engine{Local: local, id: id, calls: calls, counts: new(Stats), self: self, readIndex: readIndex, clock: clock}
 }
 
 // retryDelay is the wait before a request is resent, for example to a node that was unreachable or

@@ -38,7 +38,7 @@ type Remote struct {
 // NewRemote returns the Remote for the given group. Its queries are batched with those of all other
 // groups that share the same Plans.
 func NewRemote(id uint32, replicas func(group uint32) []string, plans *Plans) *Remote {
-	return &Remote{sender: sender{id: id, calls: plans.calls, counts: new(Stats)}, plans: plans, replicas: replicas}
+	return &Remote{id: id, calls: plans.calls, counts: new(Stats), plans: plans, replicas: replicas}
 }
 
 // FollowElections registers a callback that returns this node's replica of the group, or nil. A

@@ -16,7 +16,7 @@ type arrivals struct {
 
 func newArrivals() *arrivals {
 	start := time.Unix(1e9, 0)
-	return &arrivals{demand: demand{began: start}, random: rand.New(rand.NewPCG(1, 2)), now: start}
+	return &arrivals{began: start, random: rand.New(rand.NewPCG(1, 2)), now: start}
 }
 
 // run returns the share of the appends that waited, and how often the traffic changed between heavy

@@ -218,7 +218,7 @@ func TestALeaderReplacesASnapshotThatItCannotSend(t *testing.T) {
 // install sends a snapshot to a node in the name of a leader.
 func install(c *enginetest.Cluster, to string, term uint64, leader string, meta *raft.SnapshotMeta, content []byte) (response raft.InstallSnapshotResponse, err error) {
 	request := &raft.InstallSnapshotRequest{
-		RPCHeader:       raft.RPCHeader{ProtocolVersion: raft.ProtocolVersionMax, ID: []byte(leader), Addr: []byte(leader)},
+		ProtocolVersion: raft.ProtocolVersionMax, ID: []byte(leader), Addr: []byte(leader),
 		SnapshotVersion: meta.Version, Term: term, Leader: []byte(leader),
 		LastLogIndex: meta.Index, LastLogTerm: meta.Term,
 		Configuration:      raft.EncodeConfiguration(meta.Configuration),

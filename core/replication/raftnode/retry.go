@@ -117,7 +117,7 @@ func (f follower) probe(ctx context.Context, request *raft.AppendEntriesRequest,
 }
 
 func (f follower) pauses() backoff.Backoff {
-	return backoff.Backoff{Schedule: backoff.Schedule{First: firstRetry, Longest: f.transport.node.options.Timers.Commit / 2}}
+	return backoff.Backoff{First: firstRetry, Longest: f.transport.node.options.Timers.Commit / 2}
 }
 
 // pause waits for d, and returns an error if no retry may follow. It ends with the leadership, and

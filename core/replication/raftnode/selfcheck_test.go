@@ -16,7 +16,7 @@ func TestBrokenRulesAreReported(t *testing.T) {
 	for rule, violate := range map[invariants.Rule]func(*enginetest.Cluster) error{
 		invariants.TwoLeaders: func(c *enginetest.Cluster) error {
 			request := &raft.AppendEntriesRequest{
-				RPCHeader: raft.RPCHeader{ProtocolVersion: raft.ProtocolVersionMax, ID: []byte("d"), Addr: []byte("d")}, Term: c.Node("b").Term(),
+				ProtocolVersion: raft.ProtocolVersionMax, ID: []byte("d"), Addr: []byte("d"), Term: c.Node("b").Term(),
 			}
 			return c.Net.Transport("d", 0).AppendEntries("a", "a", request, new(raft.AppendEntriesResponse))
 		},

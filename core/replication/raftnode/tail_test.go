@@ -249,7 +249,7 @@ func TestARefusedCorrectionIsRetriedAfterAPause(t *testing.T) {
 		log.hung.Store(true)
 		go func() { _ = a.Remove(t.Context(), "c") }()
 		synctest.Wait()
-		request := &raft.TimeoutNowRequest{RPCHeader: raft.RPCHeader{ProtocolVersion: raft.ProtocolVersionMax}}
+		request := &raft.TimeoutNowRequest{ProtocolVersion: raft.ProtocolVersionMax}
 		transport.Inject(raft.RPC{Command: request, RespChan: make(chan raft.RPCResponse, 1)})
 		close(log.healed)
 		time.Sleep(10 * time.Second)

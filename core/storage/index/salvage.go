@@ -19,7 +19,7 @@ import (
 // correct it also copies blocks in which the checksum locates one flipped bit. It fails only on I/O
 // errors; a missing file is reported as one gap.
 func (s *Store) Salvage(id uint64, correct bool, into stream.Tables) (*stream.Remains, error) {
-	v := &salvage{Remains: stream.Remains{File: s.path(id)}, correct: correct}
+	v := &salvage{File: s.path(id), correct: correct}
 	f, err := s.o.FS.Open(v.File)
 	if err == nil {
 		defer f.Close()

@@ -36,7 +36,7 @@ func wantCorruption(t *testing.T, s *raftsnap.Store, want []byte, at int64) {
 // places are offsets to damage in a file of this size: all of its two ends, and
 // every so many bytes between them.
 func places(size, stride int64) (at []int64) {
-	for i := int64(0); i < size; i++ {
+	for i := range size {
 		if i < 160 || i >= size-40 || i%stride == 0 {
 			at = append(at, i)
 		}

@@ -22,7 +22,7 @@ const (
 // descriptors, which is not a disk failure. After the timeout it returns the last error.
 func (o OS) retry(do func() error) error {
 	timeout := cmp.Or(o.RetryTimeout, defaultPatience)
-	begin, pause := time.Now(), backoff.Backoff{Schedule: backoff.Schedule{First: firstPause, Longest: longestPause}}
+	begin, pause := time.Now(), backoff.Backoff{First: firstPause, Longest: longestPause}
 	for {
 		err, left := do(), timeout-time.Since(begin)
 		if !isShortage(err) || left <= 0 {

@@ -24,7 +24,7 @@ const levelBytes = 10
 func level(i int) stream.Name { return stream.Name(fmt.Sprint("v1/", i)) }
 
 func newChain(depth int) (c *chain, content []byte) {
-	c = &chain{planner: planner{spans: make(map[stream.Name][]stream.Span)}}
+	c = &chain{spans: make(map[stream.Name][]stream.Span)}
 	for i := range depth {
 		at, own := uint64(i*levelBytes), bytes.Repeat([]byte{byte(i)}, 2*levelBytes)
 		c.spans[level(i)] = []stream.Span{

@@ -45,9 +45,7 @@ func (r *Ring) Issue(ctx context.Context, grant Grant, expiry time.Time) (string
 		return "", fmt.Errorf("keys: issue: %w", err)
 	}
 	return jwt.Signed(signer).Claims(claims{
-		Claims: jwt.Claims{
-			Issuer: issuer, Subject: grant.Subscription, Expiry: jwt.NewNumericDate(expiry),
-		},
+		Issuer: issuer, Subject: grant.Subscription, Expiry: jwt.NewNumericDate(expiry),
 		Generation: grant.Generation, WakeID: grant.WakeID,
 	}).Serialize()
 }

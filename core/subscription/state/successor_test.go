@@ -118,7 +118,7 @@ func TestReportsAtAStreamsOwnStartAreAccepted(t *testing.T) {
 					view := h.List()[0]
 					offset := map[string]string{"cursor": view.Acked, "tail": view.Tail, "zero": stream.Offset{}.String()}[form]
 
-					attempt := subscription.AttemptAt{Stream: "jobs/a", Offset: offset, Attempt: subscription.Attempt{Count: 1, Running: true}}
+					attempt := subscription.AttemptAt{Stream: "jobs/a", Offset: offset, Count: 1, Running: true}
 					if p := h.Send(subscription.Report{Attempts: []subscription.AttemptAt{attempt}}); len(p.Stale) > 0 {
 						t.Errorf("the attempt at %s is stale", offset)
 					}

@@ -39,7 +39,7 @@ func TestFollow(t *testing.T) {
 }
 
 func TestAck(t *testing.T) {
-	view := wake.View{Link: wake.Link{Path: "a", Stream: 3, Acked: at(3, 5)}, Info: stream.Info{ID: 3, Tail: 9}}
+	view := wake.View{Path: "a", Stream: 3, Acked: at(3, 5), Info: stream.Info{ID: 3, Tail: 9}}
 	for position, valid := range map[uint64]bool{4: false, 5: true, 7: true, 9: true, 10: false} {
 		link, err := view.Ack(at(3, position))
 		switch {
@@ -52,7 +52,7 @@ func TestAck(t *testing.T) {
 }
 
 func TestAckOfAnotherStreamIsRefused(t *testing.T) {
-	view := wake.View{Link: wake.Link{Path: "a", Stream: 3, Acked: at(3, 5)}, Info: stream.Info{ID: 3, Tail: 9}}
+	view := wake.View{Path: "a", Stream: 3, Acked: at(3, 5), Info: stream.Info{ID: 3, Tail: 9}}
 	if link, err := view.Ack(at(2, 7)); !errors.Is(err, wake.ErrInvalidOffset) || link.Acked != at(3, 5) {
 		t.Errorf("%+v, %v", link, err)
 	}

@@ -126,7 +126,7 @@ func (s settings) reportPeaks(ctx context.Context) error {
 	short := s.opts
 	short.Warmup /= 4
 	short.Duration /= 4
-	w := bench.TokenPeak{TokenShape: bench.TokenShape{Size: timedToken}, From: 8000, Trials: 6}
+	w := bench.TokenPeak{Size: timedToken, From: 8000, Trials: 6}
 	results, failure := w.Compare(ctx, s.targets, s.rounds, short)
 	if failure != nil {
 		for _, t := range s.targets {
@@ -162,11 +162,11 @@ func (s settings) measure(ctx context.Context, figure string) (bench.Result, err
 	n, _ := strconv.Atoi(figure[len(kind):])
 	switch {
 	case kind == "rate-" && n > 0:
-		return bench.Tokens{TokenShape: bench.TokenShape{Size: timedToken}, Rate: n}.Run(ctx, s.target, s.opts)
+		return bench.Tokens{Size: timedToken, Rate: n}.Run(ctx, s.target, s.opts)
 	case kind == "chat-" && n > 0:
 		return s.loadCluster(ctx, bench.ChatShape(3), n)
 	case figure == "bytes":
-		return bench.Tokens{TokenShape: bench.TokenShape{Size: countedToken}, Rate: 1000, ClusterPorts: s.clusterPorts}.Run(ctx, s.target, half)
+		return bench.Tokens{Size: countedToken, Rate: 1000, ClusterPorts: s.clusterPorts}.Run(ctx, s.target, half)
 	case figure == "browser":
 		load, err := bench.ClientTraffic(ctx, s.target, bench.TokenShape{Size: countedToken, Pace: 1000}, 100)
 		return bench.Result{Target: s.target.Name, Figures: []bench.Figure{{Name: "bytes to a browser", Value: load.SSEGzip.Down.Bytes, Unit: "B"}}}, err

@@ -18,7 +18,7 @@ func TestAnAnswerWithoutRoomCounts(t *testing.T) {
 		defer here.Close()
 		c := newConn(newOpened(here), 1, nil)
 		s := newCallServer(&Transport{}, c)
-		m := Message{Header: wire.Header{Kind: wire.Call, Channel: uint32(rpc.Propose), ID: 1}, body: make([]byte, 10)}
+		m := Message{Kind: wire.Call, Channel: uint32(rpc.Propose), ID: 1, body: make([]byte, 10)}
 		load := &s.loads[rpc.Propose]
 		if !s.admit(m) {
 			t.Fatal("not admitted")

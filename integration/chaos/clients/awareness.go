@@ -37,7 +37,7 @@ const (
 )
 
 func newAwarenessClient(p baseClient) *awarenessClient {
-	m := &awarenessClient{script: script{baseClient: p}}
+	m := &awarenessClient{baseClient: p}
 	m.plan, m.finish = m.choose, m.verify
 	m.then(http.MethodPut, awarenessDocument, []byte(awarenessText), m.expect("", http.StatusCreated, http.StatusOK))
 	return m

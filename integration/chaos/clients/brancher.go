@@ -31,7 +31,7 @@ const (
 
 func newBrancher(p baseClient) *brancher {
 	p.heavy = true // it copies large streams
-	b := &brancher{script: script{baseClient: p}}
+	b := &brancher{baseClient: p}
 	b.plan, b.finish = b.fork, func() {}
 	b.then(http.MethodPut, branchBucket, nil, b.expect("", http.StatusCreated, http.StatusConflict))
 	return b

@@ -48,7 +48,7 @@ func (t table) apply(c change) {
 const kindFold, kindTrimmedFold = "read of a fold", "read of a trimmed stream's fold"
 
 func newFoldClient(p baseClient) *foldClient {
-	c := &foldClient{script: script{baseClient: p}, bucket: fmt.Sprintf("/curated-%d", p.id), rows: table{}}
+	c := &foldClient{baseClient: p, bucket: fmt.Sprintf("/curated-%d", p.id), rows: table{}}
 	c.plan, c.finish = c.choose, func() { c.read("/state") }
 	c.then(http.MethodPut, c.bucket, nil, c.expect("", http.StatusCreated, http.StatusConflict))
 	c.then(http.MethodPut, c.bucket+"/state", nil, c.expect("", http.StatusCreated, http.StatusOK), asJSON())

@@ -40,7 +40,7 @@ func listed(n int) string { return fmt.Sprint("listed/", n) }
 func stateOf(next string, closed bool) string { return fmt.Sprint(next, " ", closed) }
 
 func newInbox(p baseClient) *inbox {
-	in := &inbox{script: script{baseClient: p}, states: map[string]string{}}
+	in := &inbox{baseClient: p, states: map[string]string{}}
 	in.plan, in.finish = in.choose, func() {}
 	for n := range listedStreams {
 		in.then(http.MethodPut, listed(n), nil, in.expect("", http.StatusCreated, http.StatusOK), asJSON())

@@ -71,7 +71,7 @@ func (o *Owner) Step(ctx context.Context) (*Write, error) {
 	case s.retried:
 		return nil, nil // a late request would hit the next stream of this name
 	case exists:
-		return o.send(ctx, s, &Write{Before: s.Last, Op: linear.Op{Stream: s.Name, Kind: linear.Delete}})
+		return o.send(ctx, s, &Write{Before: s.Last, Stream: s.Name, Kind: linear.Delete})
 	case dice < 5 && other.Last.Life != nil:
 		return o.Fork(ctx, s, other)
 	}

@@ -26,7 +26,7 @@ type pipeliner struct {
 const maxPipeline = 6
 
 func newPipeliner(p baseClient, producer bool) *pipeliner {
-	c := &pipeliner{script: script{baseClient: p}, stream: "pipelined/plain", kind: kindPipeline, producer: producer}
+	c := &pipeliner{baseClient: p, stream: "pipelined/plain", kind: kindPipeline, producer: producer}
 	if producer {
 		c.stream, c.kind = "pipelined/producer", kindSeqPipeline
 	}

@@ -45,7 +45,7 @@ const (
 )
 
 func newQuotaClient(p baseClient) *quotaClient {
-	a := &quotaClient{script: script{baseClient: p}}
+	a := &quotaClient{baseClient: p}
 	a.plan, a.finish = a.choose, a.checkUsage
 	a.open(true)
 	return a

@@ -30,7 +30,7 @@ type recordClient struct {
 const recordStream, recordSnapshots = "records", "records/snapshot"
 
 func newRecordClient(p baseClient) *recordClient {
-	r := &recordClient{script: script{baseClient: p}}
+	r := &recordClient{baseClient: p}
 	r.plan, r.finish = r.choose, func() { r.bootstrap(); r.readFrom(r.first) }
 	r.then(http.MethodPut, recordStream, nil, r.expect("", http.StatusCreated, http.StatusOK), asJSON())
 	r.append()

@@ -24,7 +24,7 @@ const (
 )
 
 func newRivals(p baseClient) *rivals {
-	r := &rivals{script: script{baseClient: p}}
+	r := &rivals{baseClient: p}
 	r.plan, r.finish = r.race, func() { r.verify(rivalsStream, &r.sent) }
 	r.then(http.MethodPut, rivalsStream, nil, r.expect("", http.StatusCreated, http.StatusOK))
 	return r

@@ -23,7 +23,7 @@ type sequencer struct {
 const sequencedStream = "sequenced"
 
 func newSequencer(p baseClient) *sequencer {
-	s := &sequencer{script: script{baseClient: p}}
+	s := &sequencer{baseClient: p}
 	s.plan, s.finish = s.choose, func() { s.read(sequencedStream, s.records, "") }
 	s.then(http.MethodPut, sequencedStream, nil, s.expect("", http.StatusCreated, http.StatusOK), asJSON())
 	return s

@@ -73,7 +73,7 @@ func (s settingsVersion) patch(keepDays bool) []byte {
 }
 
 func newSettingsClient(p baseClient) *settingsClient {
-	s := &settingsClient{application: application{script: script{baseClient: p}}}
+	s := &settingsClient{baseClient: p}
 	s.open()
 	return s
 }

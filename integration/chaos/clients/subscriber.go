@@ -64,7 +64,7 @@ func newSubscriber(p baseClient, webhook string) *subscriber {
 }
 
 func blankSubscriber(p baseClient, root, id, webhook string) *subscriber {
-	return &subscriber{script: script{baseClient: p}, root: root, id: id, webhook: webhook, wakeOffset: "-1", cursors: map[string]*cursor{}}
+	return &subscriber{baseClient: p, root: root, id: id, webhook: webhook, wakeOffset: "-1", cursors: map[string]*cursor{}}
 }
 
 // subscribe queues the requests that create the subscription and its streams.

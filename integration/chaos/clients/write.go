@@ -37,9 +37,8 @@ type Write struct {
 // creation returns a write that creates a stream with a first record.
 func (w *Write) creation(name string, token linear.Token) *Write {
 	size := recordSize(name, 1)
-	next := &Write{Before: w, Count: 1, Op: linear.Op{
-		Stream: name, Kind: linear.Create, Token: token, Size: size, Inherits: []linear.Token{token}, Base: int64(size), Tail: int64(size),
-	}}
+	next := &Write{Before: w, Count: 1,
+		Stream: name, Kind: linear.Create, Token: token, Size: size, Inherits: []linear.Token{token}, Base: int64(size), Tail: int64(size)}
 	next.Life, next.Record = next, next
 	return next
 }
@@ -47,9 +46,8 @@ func (w *Write) creation(name string, token linear.Token) *Write {
 // fork returns a write that creates a fork at the tail of source. The token only names the fork's
 // producer.
 func (w *Write) fork(name string, token linear.Token, source *Write) *Write {
-	next := &Write{Before: w, Forked: source, Record: source.Record, Count: source.Count, Op: linear.Op{
-		Stream: name, Kind: linear.Create, Token: token, Source: source.Stream, Base: source.Tail, Tail: source.Tail,
-	}}
+	next := &Write{Before: w, Forked: source, Record: source.Record, Count: source.Count,
+		Stream: name, Kind: linear.Create, Token: token, Source: source.Stream, Base: source.Tail, Tail: source.Tail}
 	for r := source.Record; r != nil; r = r.PreviousRecord() {
 		next.Inherits = append(next.Inherits, r.Token)
 	}
@@ -61,9 +59,8 @@ func (w *Write) fork(name string, token linear.Token, source *Write) *Write {
 // appended returns a write that appends a record as the stream's producer.
 func (w *Write) appended(token linear.Token, closes bool) *Write {
 	size := recordSize(w.Stream, w.Count+1)
-	next := &Write{Before: w, Life: w.Life, Count: w.Count + 1, Op: linear.Op{
-		Stream: w.Stream, Kind: linear.Append, Token: token, Size: size, Producer: 1, Closes: closes, Tail: w.Tail + int64(size),
-	}}
+	next := &Write{Before: w, Life: w.Life, Count: w.Count + 1,
+		Stream: w.Stream, Kind: linear.Append, Token: token, Size: size, Producer: 1, Closes: closes, Tail: w.Tail + int64(size)}
 	next.Record = next
 	if w.Kind == linear.Append {
 		next.Seq = w.Seq + 1

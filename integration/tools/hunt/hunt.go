@@ -71,12 +71,13 @@ func (h *hunt) runStep(s step) (passed bool, err error) {
 	if err != nil {
 		return false, err
 	}
-	find := fmt.Sprintf("FAIL %s, see %s\n", s.name, log.Name())
+	var find strings.Builder
+	find.WriteString(fmt.Sprintf("FAIL %s, see %s\n", s.name, log.Name()))
 	for _, rerun := range reruns(string(output), command) {
-		find += "    " + rerun + "\n"
+		find.WriteString("    " + rerun + "\n")
 	}
-	fmt.Fprint(h.out, find)
-	h.finds = append(h.finds, find)
+	fmt.Fprint(h.out, find.String())
+	h.finds = append(h.finds, find.String())
 	return false, nil
 }
 

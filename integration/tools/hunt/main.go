@@ -12,6 +12,7 @@ import (
 	"os"
 	"regexp"
 	"slices"
+	"strings"
 	"time"
 )
 
@@ -46,9 +47,9 @@ func selectSteps(all []step, pattern string, duration time.Duration) ([]step, er
 	if len(selected) > 0 {
 		return selected, nil
 	}
-	list := ""
+	var list strings.Builder
 	for _, s := range all {
-		list += fmt.Sprintf("\n  %-13s %3.0f min", s.name, s.expected.Minutes())
+		list.WriteString(fmt.Sprintf("\n  %-13s %3.0f min", s.name, s.expected.Minutes()))
 	}
-	return nil, fmt.Errorf("no step matches %q and fits into %v. The steps are:%s", pattern, duration, list)
+	return nil, fmt.Errorf("no step matches %q and fits into %v. The steps are:%s", pattern, duration, list.String())
 }

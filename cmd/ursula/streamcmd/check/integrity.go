@@ -39,7 +39,7 @@ func (c *checker) ifMatch(ctx context.Context, s *client.Stream) error {
 	if err != nil {
 		return err
 	}
-	condition := client.Condition{AppendOptions: client.AppendOptions{ContentType: contentType}, ETag: info.ETag()}
+	condition := client.Condition{ContentType: contentType, ETag: info.ETag()}
 	_, err = s.AppendIf(ctx, message(0), condition)
 	if info.ETag() == "" || errors.Is(err, client.ErrPrecondition) {
 		return &fault{droppedHeaders, "the ETag is missing or changed"}

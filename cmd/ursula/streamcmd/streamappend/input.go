@@ -158,7 +158,7 @@ func isJSONLines(head []byte) bool {
 // other. As in a request body, the messages of an array are its elements.
 func jsonValues(in io.Reader) items {
 	return func(yield func(item, error) bool) {
-		limited := &limitedReader{LimitedReader: io.LimitedReader{R: in}}
+		limited := &limitedReader{R: in}
 		r := valueReader{decoder: json.NewDecoder(limited)}
 		for {
 			limited.N = maxItem

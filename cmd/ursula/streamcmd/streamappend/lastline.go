@@ -144,8 +144,8 @@ func (l lastLine) appendRest(ctx context.Context, at stream.Offset, rest []byte)
 			return "", false, errors.New("the server has no conditional appends")
 		}
 		outcome, err := l.stream.AppendIf(ctx, rest, client.Condition{
-			AppendOptions: client.AppendOptions{ContentType: l.contentType},
-			ETag:          info.ETag(),
+			ContentType: l.contentType,
+			ETag:        info.ETag(),
 			// A temporary producer makes retries safe.
 			Sequence: &client.Sequence{Producer: stream.TemporaryPrefix + rand.Text()},
 		})

@@ -62,7 +62,7 @@ func (d *destination) identify(target head) {
 }
 
 func (d *destination) forget() {
-	*d = destination{lineage: lineage{task: d.task, generation: d.generation}, incarnation: d.incarnation}
+	*d = destination{task: d.task, generation: d.generation, incarnation: d.incarnation}
 	d.to.created = 0
 	if !d.state.sourceless() {
 		d.enter(unaligned)
@@ -232,7 +232,7 @@ func (d *destination) fillGap(ctx context.Context, source, target head) error {
 	if err != nil {
 		return err
 	}
-	condition := client.Condition{AppendOptions: client.AppendOptions{ContentType: target.ContentType}, ETag: target.ETag(), Sequence: &q}
+	condition := client.Condition{ContentType: target.ContentType, ETag: target.ETag(), Sequence: &q}
 	_, err = d.writer(seeds).AppendIf(ctx, filler, condition)
 	if hasStatus(err, http.StatusRequestEntityTooLarge) && string(filler) != plainFiller {
 		d.report.warnOnce("the snapshot is too large for an append, so editors that have the copy open must load it again")

@@ -314,7 +314,7 @@ func (m *mirror) send(ctx context.Context, b batch) (client.Outcome, error) {
 	if len(b.bodies) > 1 || !known || q.Epoch <= m.origin.epoch {
 		return m.writer(m.writes).AppendBatchIf(ctx, b.bodies, m.target.ContentType, m.etag)
 	}
-	return m.writer(m.writes).AppendIf(ctx, b.bodies[0], client.Condition{AppendOptions: client.AppendOptions{ContentType: m.target.ContentType}, ETag: m.etag, Sequence: &q})
+	return m.writer(m.writes).AppendIf(ctx, b.bodies[0], client.Condition{ContentType: m.target.ContentType, ETag: m.etag, Sequence: &q})
 }
 
 // producerAt returns the id for the checkpoint of an append that ends at a position.
@@ -395,7 +395,7 @@ func (m *mirror) close(ctx context.Context) error {
 func (m *mirror) closeWith(ctx context.Context, q *client.Sequence) (err error) {
 	var final client.Outcome
 	if m.target.conditional {
-		final, err = m.writer(m.writes).AppendIf(ctx, nil, client.Condition{AppendOptions: client.AppendOptions{Close: true}, ETag: m.etag, Sequence: q})
+		final, err = m.writer(m.writes).AppendIf(ctx, nil, client.Condition{Close: true, ETag: m.etag, Sequence: q})
 		if q == nil && isTemporary(err) && ctx.Err() == nil {
 			// The client has sent it once, and its outcome is unknown.
 			return fmt.Errorf("%w: %w", errChanged, err)

@@ -161,7 +161,7 @@ func TestUnannouncedOffsetsAreRecognized(t *testing.T) {
 		{[]string{row(1, ""), row(2, "20")}, false},
 		{[]string{`{"headers":{"offset":"20"}}`}, false},
 	} {
-		page := content{Batch: client.Batch{Next: "20"}}
+		page := content{Next: "20"}
 		for _, m := range c.messages {
 			page.add([]byte(m))
 		}

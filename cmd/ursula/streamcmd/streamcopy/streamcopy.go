@@ -103,10 +103,9 @@ func (j *Job) end(err error) error {
 }
 
 func (j *Job) newTransfer(name string) (t *transfer, err error) {
-	t = &transfer{nesting: j.nesting, seen: j.Prefix, task: task{
-		status: status{state: unaligned}, checkpoints: newCheckpoints(j.From.Canonical() + decode(name)), continuity: j.continuity,
-		report: reporter{summary: j.summary, path: j.From.Path() + name}, mayDelete: j.Delete,
-	}}
+	t = &transfer{nesting: j.nesting, seen: j.Prefix,
+		state: unaligned, checkpoints: newCheckpoints(j.From.Canonical() + decode(name)), continuity: j.continuity,
+		report: reporter{summary: j.summary, path: j.From.Path() + name}, mayDelete: j.Delete}
 	t.dest.task = &t.task
 	if t.from.endpoint, err = j.From.open(name, nil); err == nil {
 		t.to, err = j.To.open(name, nil)

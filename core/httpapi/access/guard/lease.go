@@ -101,7 +101,7 @@ func (ls *leases) revision(s *state, name string) revision {
 func (ls *leases) notify(s *state, name string) func(changed func()) (stop func()) {
 	seen := ls.revision(s, name)
 	return func(changed func()) func() {
-		return ls.add(&lease{permit: permit{name: name}, seen: new(seen), revoked: changed})
+		return ls.add(&lease{name: name, seen: new(seen), revoked: changed})
 	}
 }
 

@@ -23,7 +23,7 @@ type world struct {
 }
 
 func newWorld(t *testing.T) *world {
-	w := &world{fixture: fixture{t: t, rules: allRead}, public: true}
+	w := &world{t: t, rules: allRead, public: true}
 	w.tokens = map[string]time.Time{"ann": time.Now().Add(time.Minute), "bob": {}}
 	w.Guard = guard.New(guard.Options{
 		Authenticators: []guard.Authenticator{w.find}, Rules: w.parse, Now: time.Now, Log: slog.New(slog.DiscardHandler),

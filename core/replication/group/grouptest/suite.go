@@ -6,6 +6,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"strings"
 	"sync"
 	"testing"
 
@@ -84,12 +85,12 @@ func concurrentAppends(t *testing.T, e group.Engine, _ *Recorder) {
 		})
 	}
 	wg.Wait()
-	want := ""
+	var want strings.Builder
 	for i := range each {
-		want += fmt.Sprintf("%d;", i)
+		want.WriteString(fmt.Sprintf("%d;", i))
 	}
 	for w := range writers {
-		if got := Content(t, e, stream.Name(fmt.Sprintf("v1/w%d", w))); got != want {
+		if got := Content(t, e, stream.Name(fmt.Sprintf("v1/w%d", w))); got != want.String() {
 			t.Errorf("writer %d: content is %q", w, got)
 		}
 	}
@@ -117,9 +118,9 @@ func events(t *testing.T, e group.Engine, observer *Recorder) {
 	propose(t, e, stream.Command{Op: stream.OpAppend, Name: "v1/a", Close: true})
 	propose(t, e, stream.Command{Op: stream.OpDelete, Name: "v1/a"})
 	seen, _ := observer.Seen()
-	got := ""
+	var got strings.Builder
 	for _, event := range seen {
-		got += fmt.Sprintf("[%d,%d) %q closed=%v gone=%v\n", event.From, event.To, event.Data, event.Closed, event.Gone)
+		got.WriteString(fmt.Sprintf("[%d,%d) %q closed=%v gone=%v\n", event.From, event.To, event.Data, event.Closed, event.Gone))
 	}
 	want := `[0,0) "" closed=false gone=false
 [0,3) "one" closed=false gone=false
@@ -127,8 +128,8 @@ func events(t *testing.T, e group.Engine, observer *Recorder) {
 [6,6) "" closed=true gone=false
 [6,6) "" closed=false gone=true
 `
-	if got != want {
-		t.Errorf("events are\n%swant\n%s", got, want)
+	if got.String() != want {
+		t.Errorf("events are\n%swant\n%s", got.String(), want)
 	}
 }
 

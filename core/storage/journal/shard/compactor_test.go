@@ -237,7 +237,7 @@ func (g *kicking) Compact(context.Context) error {
 
 func TestAFailingCompactorDoesNotSpin(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		g := &kicking{groupModel: groupModel{live: map[uint64]int64{1: 2}, cramped: true}}
+		g := &kicking{live: map[uint64]int64{1: 2}, cramped: true}
 		g.compactor = newCompactor(g)
 		ctx, cancel := context.WithTimeout(t.Context(), time.Second)
 		defer cancel()

@@ -112,7 +112,7 @@ func (g *restarted) Compact(context.Context) error {
 func TestCompactionResumesSoonAfterCopiesThatDidNotHelp(t *testing.T) {
 	const segments = 16
 	files := newJournal(segments + 2)
-	g := &restarted{trailing: trailing{id: 1, files: files, live: make(map[uint64]int64)}}
+	g := &restarted{id: 1, files: files, live: make(map[uint64]int64)}
 	for _, s := range files.segments {
 		g.live[s.Number] = s.Bytes
 	}

@@ -41,7 +41,7 @@ type fields struct {
 // Append appends a message to b: a pointer to a request or response struct of Raft, to
 // Heartbeats, or to Confirmations.
 func Append(b []byte, message any) ([]byte, error) {
-	f := fields{Fields: wire.Fields{B: b}}
+	f := fields{B: b}
 	f.message(message)
 	return f.B, f.Err
 }
@@ -59,7 +59,7 @@ func Parts(r *raft.AppendEntriesRequest) [][]byte {
 // Decode sets the fields of message, a pointer to a struct of the type that Append was
 // given, from b. Byte slices in it are parts of b. from is the node id of the sender.
 func Decode(b, from []byte, message any) error {
-	f := fields{Fields: wire.Fields{B: b, Reading: true}, from: from}
+	f := fields{B: b, Reading: true, from: from}
 	f.message(message)
 	if f.Err != nil {
 		return fmt.Errorf("decode %T: %w", message, f.Err)
