@@ -20,13 +20,13 @@ const memoryLogBytes = 1 << 20
 //     log grows by at least the size of the earlier snapshot.
 type memoryLog struct {
 	*raft.InmemStore
-	snapshots *raft.InmemSnapshotStore
+	snapshots raft.SnapshotStore
 	bytes     atomic.Int64
 	limit     atomic.Int64
 	full      chan struct{} // holds a value when a snapshot is due
 }
 
-func newMemoryLog(snapshots *raft.InmemSnapshotStore) *memoryLog {
+func newMemoryLog(snapshots raft.SnapshotStore) *memoryLog {
 	l := &memoryLog{InmemStore: raft.NewInmemStore(), snapshots: snapshots, full: make(chan struct{}, 1)}
 	l.limit.Store(memoryLogBytes)
 	return l

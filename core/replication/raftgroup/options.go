@@ -117,7 +117,7 @@ func (o *Options) Stores() *raftnode.Options {
 
 func (o Options) withDefaults() Options {
 	if o.Logs == nil {
-		snapshots := raft.NewInmemSnapshotStore()
+		snapshots := newMemorySnapshots()
 		log := newMemoryLog(snapshots)
 		o.Logs, o.Stable, o.Snapshots = log, log, snapshots
 	}
