@@ -8,6 +8,7 @@ import (
 	"net/http"
 	"net/http/httptest"
 	"strconv"
+	"sync"
 	"sync/atomic"
 	"testing"
 	"time"
@@ -180,4 +181,20 @@ func startWritten(t *testing.T, line, count int) (*Cluster, []*scribe) {
 	writers := scribes(t, c, 4, line)
 	measure(t, writers, count)
 	return c, writers
+}
+
+// measure lets all write so many lines at the same time and returns the longest wait.
+func measure(t *testing.T, writers []*scribe, lines int) time.Duration {
+	t.Helper()
+	waits := make([]time.Duration, len(writers))
+	var all sync.WaitGroup
+	for i, w := range writers {
+		all.Go(func() { waits[i] = w.write(t, lines) })
+	}
+	all.Wait()
+	var longest time.Duration
+	for _, wait := range waits {
+		longest = max(longest, wait)
+	}
+	return longest
 }
