@@ -15,12 +15,13 @@ import (
 // cold objects, or with its own disk, whatever the others use and wherever the objects are at
 // that moment. Clients write and read all the time. In the end everything is on the disks.
 func TestMembersChangeStoresUnderLoad(t *testing.T) {
+	testtier.LongOnly(t)
 	harness.Parallel(t)
 	args := append(smallFlags(), "--flush-at", "0.01", "--evict-at", "0.02", "--cold", "")
 	c := Start(t, Config{S3: s3server.Start(t), Args: args})
 	load, stores := drive(t, c, 4), []string{"", c.Store.Bucket.URL}
 	random := testtier.Random(t)
-	for range testtier.Scale(5, 12) {
+	for range 12 {
 		change(c.Nodes()[random.IntN(3)], stores[random.IntN(2)])
 	}
 	for _, node := range c.Nodes() {

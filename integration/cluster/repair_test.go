@@ -16,6 +16,7 @@ import (
 
 	"ursula/integration/lib/harness"
 	"ursula/integration/lib/s3server"
+	"ursula/integration/lib/testtier"
 	"ursula/integration/lib/wire"
 )
 
@@ -161,6 +162,7 @@ func TestRepairBringsAnEmptiedPrefixBack(t *testing.T) {
 }
 
 func TestRepairFillsANewPrefixAfterARefusedStart(t *testing.T) {
+	testtier.LongOnly(t)
 	harness.Parallel(t)
 	p := startPatient(t, s3server.Start(t, "--versioning-dir", t.TempDir()), Config{Alone: true, Versioned: true})
 	p.ctl("backup", "create", "b")
@@ -216,6 +218,7 @@ func TestRepairTakesWhatVerifyFindsFromABackup(t *testing.T) {
 }
 
 func TestRepairNamesAllDamagedRoots(t *testing.T) {
+	testtier.LongOnly(t)
 	harness.Parallel(t)
 	p := startPatient(t, s3server.Start(t), Config{Alone: true})
 	p.ctl("backup", "create", "b")
@@ -236,6 +239,7 @@ func TestRepairNamesAllDamagedRoots(t *testing.T) {
 }
 
 func TestRepairTakesACopiedBackupAndNamesWhatItLacks(t *testing.T) {
+	testtier.LongOnly(t)
 	harness.Parallel(t)
 	p := startPatient(t, s3server.Start(t), Config{Alone: true})
 	// No digest proves its first line, once the second is lost.
@@ -282,6 +286,7 @@ func TestRepairTakesACopiedBackupAndNamesWhatItLacks(t *testing.T) {
 }
 
 func TestRepairSearchesADirectoryThroughItsNode(t *testing.T) {
+	testtier.LongOnly(t)
 	harness.Parallel(t)
 	dir := t.TempDir()
 	p := &patient{t: t, Cluster: Start(t, Config{Alone: true, Args: []string{"--groups", "1", "--cold", "dir:" + dir}})}

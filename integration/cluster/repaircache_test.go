@@ -6,9 +6,11 @@ import (
 
 	"ursula/integration/lib/harness"
 	"ursula/integration/lib/s3server"
+	"ursula/integration/lib/testtier"
 )
 
 func TestRepairTakesBytesFromTheCacheOfAnyNode(t *testing.T) {
+	testtier.LongOnly(t)
 	harness.Parallel(t)
 	p := startPatient(t, s3server.Start(t), Config{})
 	p.backUpAndCompact()

@@ -12,11 +12,13 @@ import (
 	"testing"
 
 	"ursula/integration/lib/harness"
+	"ursula/integration/lib/testtier"
 	"ursula/integration/lib/wire"
 )
 
 // The stream is trimmed, so no digest proves its bytes.
 func TestRepairTakesTheDiskOfAMemberThatIsDown(t *testing.T) {
+	testtier.LongOnly(t)
 	t.Parallel()
 	for _, fault := range []string{"removed", "damaged"} {
 		t.Run(fault, func(t *testing.T) {
@@ -59,6 +61,7 @@ func TestRepairTakesTheDiskOfAMemberThatIsDown(t *testing.T) {
 
 // Compaction has renamed the objects, and no digest helps, because the newest bytes are lost.
 func TestRepairTakesAnOlderCopyOfTheDataDirectory(t *testing.T) {
+	testtier.LongOnly(t)
 	harness.Parallel(t)
 	p := &patient{t: t, Cluster: Start(t, Config{Alone: true, Args: scrubFlags()})}
 	node, older := p.Node(1), filepath.Join(t.TempDir(), "older")

@@ -13,6 +13,7 @@ import (
 
 	"ursula/integration/lib/harness"
 	"ursula/integration/lib/s3server"
+	"ursula/integration/lib/testtier"
 	"ursula/integration/lib/wire"
 )
 
@@ -133,6 +134,7 @@ func scrubFlags(more ...string) []string {
 }
 
 func TestAScrubCleansANodeWithoutAStore(t *testing.T) {
+	testtier.LongOnly(t)
 	harness.Parallel(t)
 	s := scrubbed{Cluster: Start(t, Config{Alone: true, Args: scrubFlags()}), t: t}
 	s.write()
@@ -166,6 +168,7 @@ func TestAScrubNamesForksAndBackups(t *testing.T) {
 }
 
 func TestAScrubNamesEachPinningForkOnce(t *testing.T) {
+	testtier.LongOnly(t)
 	harness.Parallel(t)
 	s := scrubbed{Cluster: Start(t, Config{Args: scrubFlags()}), t: t}
 	client := wire.NewPatient(s.Node(1).URL())
@@ -186,6 +189,7 @@ func TestAScrubNamesEachPinningForkOnce(t *testing.T) {
 // A member that was offline during the deletion has the bytes in its journal and in its copies of
 // objects.
 func TestAScrubCleansTheDisksOfThreeMembers(t *testing.T) {
+	testtier.LongOnly(t)
 	harness.Parallel(t)
 	s := scrubbed{Cluster: Start(t, Config{Args: scrubFlags()}), t: t}
 	s.write()

@@ -10,6 +10,7 @@ import (
 
 	"ursula/integration/lib/harness"
 	"ursula/integration/lib/s3server"
+	"ursula/integration/lib/testtier"
 	"ursula/integration/lib/wire"
 )
 
@@ -82,6 +83,7 @@ func TestAStandaloneNodeReportsDamage(t *testing.T) {
 }
 
 func TestAStandaloneNodeReportsADamagedRoot(t *testing.T) {
+	testtier.LongOnly(t)
 	harness.Parallel(t)
 	node, store := startWithVictim(t)
 	root := filepath.Join(store, "g00000", "root.json")
@@ -99,6 +101,7 @@ func TestAStandaloneNodeReportsADamagedRoot(t *testing.T) {
 // TestTheLagOfAStandaloneNode is zero after a clean stop, even if the next process cannot ask the
 // store. A change keeps its age when it has moved from the log into a Raft snapshot.
 func TestTheLagOfAStandaloneNode(t *testing.T) {
+	testtier.LongOnly(t)
 	harness.Parallel(t)
 	c := Start(t, Config{Alone: true, S3: s3server.Start(t), Args: []string{"--groups", "1", "--segment-bytes", "1MiB"}})
 	node := c.Node(1)

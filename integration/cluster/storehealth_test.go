@@ -15,6 +15,7 @@ import (
 	"ursula/integration/lib/harness"
 	"ursula/integration/lib/s3proxy"
 	"ursula/integration/lib/s3server"
+	"ursula/integration/lib/testtier"
 	"ursula/integration/lib/wire"
 )
 
@@ -171,6 +172,7 @@ func awaitStoreLag(t *testing.T, c *Cluster, ok func(float64) bool) {
 // TestAnOutageOfTheStoreForAll moves no leadership, keeps the age of the oldest change over a
 // restart of all nodes, and lets an operator roll out working settings.
 func TestAnOutageOfTheStoreForAll(t *testing.T) {
+	testtier.LongOnly(t)
 	harness.Parallel(t)
 	s3 := s3server.Start(t)
 	c := Start(t, Config{S3: s3, Args: quickCheckpoints()})

@@ -16,6 +16,7 @@ import (
 	"ursula/integration/lib/harness"
 	"ursula/integration/lib/s3proxy"
 	"ursula/integration/lib/s3server"
+	"ursula/integration/lib/testtier"
 )
 
 // stream runs `ursula stream`, and returns its standard output.
@@ -71,6 +72,7 @@ func startWithOrders(t *testing.T, lines string) *patient {
 
 // This follows "Give up lost bytes" in docs/operate/lost-objects.md.
 func TestTheRestOfAJSONStreamIsSaved(t *testing.T) {
+	testtier.LongOnly(t)
 	for _, loss := range []string{"block", "object"} {
 		t.Run(loss, func(t *testing.T) {
 			harness.Parallel(t)
@@ -111,6 +113,7 @@ func TestTheRestOfAJSONStreamIsSaved(t *testing.T) {
 }
 
 func TestAnArchivedObjectIsReportedAsSuch(t *testing.T) {
+	testtier.LongOnly(t)
 	harness.Parallel(t)
 	lines := messages(5000)
 	p := startWithOrders(t, lines)
