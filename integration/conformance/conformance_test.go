@@ -47,7 +47,7 @@ func TestSuite(t *testing.T) {
 // HTTPS, through a load balancer with short timeouts, with a token and a policy. The load
 // balancer speaks HTTP/2 with the server, which has a certificate, too.
 func TestSuiteBehindALoadBalancer(t *testing.T) {
-	testtier.In(t, testtier.Proxies)
+	testtier.LongOnly(t)
 	harness.ParallelBusy(t)
 	c, balancer := credentials.New(t), harness.Address(t, "127.0.0.1")
 	path, _ := certificate.Write(t, t.TempDir())
@@ -60,7 +60,7 @@ func TestSuiteBehindALoadBalancer(t *testing.T) {
 
 // TestSuiteBehindACache runs the suite through Varnish, as docs/operate/cdn.md configures it.
 func TestSuiteBehindACache(t *testing.T) {
-	testtier.In(t, testtier.Proxies)
+	testtier.LongOnly(t)
 	harness.ParallelBusy(t)
 	cache := harness.Address(t, "127.0.0.1")
 	server := harness.Start(t, harness.Config{Engine: "memory", Args: append(ServeFlags(), "--public-url", "http://"+cache)})
@@ -69,6 +69,7 @@ func TestSuiteBehindACache(t *testing.T) {
 
 // TestSuiteInABucket runs the suite at a bucket's short URLs, which have no subscriptions.
 func TestSuiteInABucket(t *testing.T) {
+	testtier.LongOnly(t)
 	harness.ParallelBusy(t)
 	server := harness.Start(t, harness.Config{Engine: "memory", Args: ServeFlags()})
 	request, err := http.NewRequestWithContext(t.Context(), http.MethodPut, server.URL()+strings.TrimSuffix(inBucket, "/"), nil)
@@ -86,6 +87,7 @@ func TestSuiteInABucket(t *testing.T) {
 // TestSuiteAtTheRootOfABucket runs the suite with subscriptions. The server's usage shows where the
 // suite has been.
 func TestSuiteAtTheRootOfABucket(t *testing.T) {
+	testtier.LongOnly(t)
 	harness.ParallelBusy(t)
 	server := harness.Start(t, harness.Config{Engine: "memory", Args: ServeFlags()})
 	c := wire.New(server.URL())
