@@ -13,6 +13,8 @@ import (
 	"ursula/integration/lib/testtier"
 )
 
+const _ = testtier.RaceSkipsSlow
+
 // collect follows a stream to its end.
 func collect(t *testing.T, s *Stream, from Offset, mode Mode) []byte {
 	t.Helper()

@@ -13,6 +13,7 @@ import (
 	"ursula/core/cold/deletion"
 	"ursula/core/cold/manifest"
 	"ursula/core/objstore"
+	"ursula/integration/lib/testtier"
 )
 
 // The leader remembers a newer root than the store has.
@@ -130,6 +131,7 @@ func TestGateLimitsTheBackupsOfIncompleteRoots(t *testing.T) {
 // The parent lacks nothing, and no root of its child says that an orphan has the only bytes of a
 // stream.
 func TestGateKeepsTheBytesOfAChildWithoutARoot(t *testing.T) {
+	testtier.Slow(t)
 	variants := []string{
 		"before the split", "before the split, in use", "root lost", "root lost, in use", "both roots lost", "root lost, whole",
 		"before the split, silent former store", "root lost, silent former store",

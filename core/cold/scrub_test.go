@@ -77,6 +77,7 @@ func (w *world) mix(t *testing.T) {
 }
 
 func TestDeletedAndTrimmedBytesLeaveEveryStore(t *testing.T) {
+	testtier.Slow(t)
 	for _, manifest := range []bool{true, false} {
 		for how, remove := range map[string]func(*testing.T, *world){
 			"forced":         func(t *testing.T, w *world) { w.scrub(t) },

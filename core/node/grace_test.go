@@ -148,6 +148,7 @@ func TestExpiredStreamsGiveWay(t *testing.T) {
 // Streams that come and go take at most twice the room of those that live, however many
 // there are at once.
 func TestShortLivedStreamsDoNotPileUp(t *testing.T) {
+	testtier.Slow(t)
 	testtier.Large(t)
 	synctest.Test(t, func(t *testing.T) {
 		o, _ := forgiving(t, faultfs.New(), Memory)

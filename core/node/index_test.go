@@ -21,6 +21,7 @@ import (
 	"ursula/core/objstore"
 	"ursula/core/storage/vfs/faultfs"
 	"ursula/core/stream"
+	"ursula/integration/lib/testtier"
 )
 
 const idleStreams = 200
@@ -442,6 +443,7 @@ func TestADamagedIndexWithoutACopyStopsTheNode(t *testing.T) {
 
 // A replica that begins with a leader's snapshot gets an index of its own.
 func TestASnapshotBringsIdleStreams(t *testing.T) {
+	testtier.Slow(t)
 	onTrio(t, nil, func(t *testing.T, c *trio) {
 		late := c.peers[2]
 		c.stop(late)

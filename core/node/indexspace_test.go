@@ -99,6 +99,7 @@ func fillIndexWith(t *testing.T, n *Node, next int, data string) int {
 }
 
 func TestDeletingStreamsFreesADiskThatTheIndexHasFilled(t *testing.T) {
+	testtier.Slow(t)
 	testtier.Large(t)
 	for _, groups := range []int{1, 4} {
 		synctest.Test(t, func(t *testing.T) {

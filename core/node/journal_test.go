@@ -45,6 +45,7 @@ func awaitRepair(t *testing.T, c *trio, damaged, leader *peer, name stream.Name)
 }
 
 func TestAFollowerWithoutSnapshotsPinsNoSegments(t *testing.T) {
+	testtier.Slow(t)
 	var refuse atomic.Bool
 	refuse.Store(true)
 	onTrio(t, withRefusablePipes(&refuse), func(t *testing.T, c *trio) {

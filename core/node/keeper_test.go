@@ -13,6 +13,7 @@ import (
 	"ursula/core/storage/vfs/faultfs"
 	"ursula/core/store"
 	"ursula/core/stream"
+	"ursula/integration/lib/testtier"
 )
 
 // openStrict opens a node that fails the test if it looks a stream up under a replica's lock.
@@ -84,6 +85,7 @@ func readSlowly(t *testing.T, n *Node, name stream.Name, pause time.Duration) st
 }
 
 func TestALargeEntryIsDecodedOnceWhileItIsInUse(t *testing.T) {
+	testtier.Slow(t)
 	for _, size := range []int{1200 << 10, 2400 << 10} {
 		synctest.Test(t, func(t *testing.T) {
 			n := openStrict(t, 100)

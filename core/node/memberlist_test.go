@@ -12,6 +12,7 @@ import (
 	"ursula/core/cold/manifest"
 	"ursula/core/store"
 	"ursula/core/stream"
+	"ursula/integration/lib/testtier"
 )
 
 // knowVersion gives a node the cluster's feature version. At 0, the node has no member list.
@@ -21,6 +22,7 @@ func knowVersion(o *Options, version func() uint64) {
 
 // The deletion of a bucket must free a deleted source from a fork of 0.2, or fail.
 func TestABucketIsNotDeletedInPartWithoutAMemberList(t *testing.T) {
+	testtier.Slow(t)
 	for _, known := range []uint64{feature.Newest, 0} {
 		t.Run(fmt.Sprint("version ", known), func(t *testing.T) {
 			var version atomic.Uint64
@@ -60,6 +62,7 @@ func TestABucketIsNotDeletedInPartWithoutAMemberList(t *testing.T) {
 
 // A group is upgraded by its first write. That arrives at its leader, which lacks the member list.
 func TestALeaderWithoutAMemberListAppliesNoOldRules(t *testing.T) {
+	testtier.Slow(t)
 	var listless atomic.Pointer[string]
 	onTrio(t, func(c *trio) {
 		c.tune = func(o *Options) {

@@ -15,6 +15,7 @@ import (
 // Subscriptions ask for the streams below a prefix, of all groups, and get each once. More streams
 // have expired than a list looks at under one lock.
 func TestStreamsByPrefix(t *testing.T) {
+	testtier.Slow(t)
 	testtier.Large(t)
 	onEachEngine(t, func(t *testing.T, n *Node) {
 		for i := range 6 * replica.MaxListed {

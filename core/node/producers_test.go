@@ -16,6 +16,7 @@ import (
 // A page that is loaded gets a producer id of its own, and writes a little. No number of
 // loads may keep the next one out.
 func TestEveryPageLoadIsAProducer(t *testing.T) {
+	testtier.Slow(t)
 	testtier.Large(t)
 	const loads = 1600
 	t.Run("at once", func(t *testing.T) {

@@ -13,6 +13,7 @@ import (
 	"ursula/core/node/replica"
 	"ursula/core/objstore"
 	"ursula/core/stream"
+	"ursula/integration/lib/testtier"
 )
 
 // onRareCheckpoints runs a test on a cluster that writes a checkpoint every five minutes.
@@ -42,6 +43,7 @@ func (p beforeCommand) Do(ctx context.Context, g uint32, c *stream.Command) erro
 }
 
 func TestAVisibleForkKeepsItsSourceUntilItsCopyIsStored(t *testing.T) {
+	testtier.Slow(t)
 	for _, when := range []string{"never", "copy", "wait"} {
 		t.Run("split at "+when, func(t *testing.T) {
 			var version atomic.Uint64
@@ -122,6 +124,7 @@ func withSlowRoots(slow *atomic.Bool) func(*Options) {
 }
 
 func TestAChildAwaitsItsFirstCheckpoint(t *testing.T) {
+	testtier.Slow(t)
 	var slow atomic.Bool
 	onRareCheckpoints(t, withSlowRoots(&slow), func(t *testing.T, c *trio) {
 		n := c.peers[0].Node

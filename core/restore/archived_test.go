@@ -15,6 +15,7 @@ import (
 	"ursula/core/objstore"
 	"ursula/core/restore"
 	"ursula/core/storage/vfs/faultfs"
+	"ursula/integration/lib/testtier"
 )
 
 // glacier is a store with one archived object.
@@ -94,6 +95,7 @@ func (s tiered) List(ctx context.Context, prefix string) iter.Seq2[objstore.Obje
 }
 
 func TestABackupWithArchivedPartsHoldsUpNoOther(t *testing.T) {
+	testtier.Slow(t)
 	synctest.Test(t, func(t *testing.T) {
 		s, copies := newShared(t), newShared(t)
 		n := open(t, s.options(t, faultfs.New()))
@@ -222,6 +224,7 @@ func TestACopyGoesOnBesideArchivedObjects(t *testing.T) {
 }
 
 func TestAnArchivedObjectIsNeitherLostNorIntact(t *testing.T) {
+	testtier.Slow(t)
 	// The text is longer than what a digest in a table keeps of a stream's end.
 	text := strings.Repeat("ARCHIVED", 15)
 	synctest.Test(t, func(t *testing.T) {

@@ -20,6 +20,7 @@ import (
 )
 
 func TestAForkKeepsItsOwnBytesWhenItsSourceIsBehind(t *testing.T) {
+	testtier.Slow(t)
 	testtier.Large(t)
 	source, fork := 0, 30
 	for groupOf(fork) == groupOf(source) {

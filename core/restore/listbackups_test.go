@@ -64,6 +64,7 @@ func TestBackupsAreListedWithoutNodes(t *testing.T) {
 // A restore forgets which objects a group has shared, unless live streams use them. A backup of the
 // child still needs them.
 func TestABackupKeepsBorrowedObjectsAfterARestore(t *testing.T) {
+	testtier.Slow(t)
 	testtier.Large(t)
 	synctest.Test(t, func(t *testing.T) {
 		s := newShared(t)

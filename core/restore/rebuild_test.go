@@ -16,6 +16,7 @@ import (
 	"ursula/core/store"
 	"ursula/core/store/storetest"
 	"ursula/core/stream"
+	"ursula/integration/lib/testtier"
 )
 
 // closeRewritten moves all bytes to new objects, and leaves none in the journal.
@@ -64,6 +65,7 @@ func readPart(t *testing.T, n *node.Node, name stream.Name, r store.ReadRequest)
 }
 
 func TestACopiedBackupFillsTheGapsOfADisk(t *testing.T) {
+	testtier.Slow(t)
 	synctest.Test(t, func(t *testing.T) {
 		s, copies, disk := newShared(t), newShared(t), faultfs.New()
 		n := beforeRewrite(t, s, disk)

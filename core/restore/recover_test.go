@@ -470,6 +470,7 @@ func TestAPartialRestoreWithoutARoot(t *testing.T) {
 
 // A lost table hides streams whose bytes are in the store. These must stay there.
 func TestAPartialRestoreWithoutATable(t *testing.T) {
+	testtier.Slow(t)
 	testtier.Large(t)
 	synctest.Test(t, func(t *testing.T) {
 		s := newShared(t)

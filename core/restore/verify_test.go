@@ -41,6 +41,7 @@ func verify(t *testing.T, s shared) *restore.Findings {
 
 // A store is whole beside its nodes, with backups and forks, and when its nodes are gone.
 func TestAWholeStoreIsVerified(t *testing.T) {
+	testtier.Slow(t)
 	synctest.Test(t, func(t *testing.T) {
 		s, copies := newShared(t), newShared(t)
 		n := open(t, s.options(t, faultfs.New()))
@@ -182,6 +183,7 @@ func TestAnObjectThatNobodyKnows(t *testing.T) {
 // A node that ends between the first object of a group and the first root that names it leaves an
 // object that is no fault. The next leader deletes it.
 func TestAnObjectBeforeTheFirstCheckpoint(t *testing.T) {
+	testtier.Slow(t)
 	testtier.Large(t)
 	synctest.Test(t, func(t *testing.T) {
 		s, disk := newShared(t), faultfs.New()

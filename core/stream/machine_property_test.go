@@ -15,6 +15,8 @@ import (
 	"ursula/integration/lib/testtier/property"
 )
 
+const _ = testtier.RaceSkipsSlow
+
 // TestMachineBehavesLikeItsModel runs random commands against a machine, a twin
 // that gets the same log, and a model, and compares what can be seen of them.
 // The twin is replaced by a restored snapshot now and then; the machine evicts

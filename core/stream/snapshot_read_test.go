@@ -9,6 +9,8 @@ import (
 	"reflect"
 	"slices"
 	"testing"
+
+	"ursula/integration/lib/testtier"
 )
 
 // readThenCount is the reference for the reader of portable snapshots. It decodes all items into
@@ -195,6 +197,7 @@ func portableSamples(t testing.TB) [][]byte {
 }
 
 func TestTheReaderAgreesWithItsReferenceOnDamagedInput(t *testing.T) {
+	testtier.Slow(t)
 	random := rand.New(rand.NewPCG(1, 2))
 	accepted, refused := 0, 0
 	for _, whole := range append(portableSamples(t), manyStreams(t, 12)) {

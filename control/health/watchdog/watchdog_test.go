@@ -18,6 +18,8 @@ import (
 	"ursula/integration/lib/testtier"
 )
 
+const _ = testtier.RaceSkipsSlow
+
 // world is some nodes in virtual time. Each disk runs only the probes.
 type world struct {
 	mu    sync.Mutex

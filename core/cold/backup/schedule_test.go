@@ -23,7 +23,10 @@ import (
 	"ursula/core/replication/forward"
 	"ursula/core/storage/vfs/faultfs"
 	"ursula/core/stream"
+	"ursula/integration/lib/testtier"
 )
+
+const _ = testtier.RaceSkipsSlow
 
 const (
 	interval = time.Hour
@@ -249,6 +252,7 @@ func TestAScheduleKeepsItsNewestBackupsAndThoseOfOthers(t *testing.T) {
 }
 
 func TestRestartsAndLeaderChangesNeitherSkipNorDoubleABackup(t *testing.T) {
+	testtier.Slow(t)
 	for seed := range uint64(4) {
 		inCluster(t, func(c *cluster) {
 			random := rand.New(rand.NewPCG(seed, 0))

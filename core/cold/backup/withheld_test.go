@@ -17,6 +17,7 @@ import (
 	"ursula/core/cold/manifest"
 	"ursula/core/objstore"
 	"ursula/core/stream"
+	"ursula/integration/lib/testtier"
 )
 
 // withholding is a store that fails the reads of some keys.
@@ -204,6 +205,7 @@ func (c *cluster) truncate(key string, keep func(size int) int) (undo func()) {
 }
 
 func TestABackupThatNeedsATruncatedObjectReplacesOnlyItsLike(t *testing.T) {
+	testtier.Slow(t)
 	for _, object := range []uint64{newData, newTable} {
 		for _, keep := range []func(int) int{
 			func(int) int { return 0 }, func(int) int { return 1 }, func(size int) int { return size - 1 },
@@ -330,6 +332,7 @@ func TestRotationOutlastsTheSuspectsOfItsOwnReads(t *testing.T) {
 
 // Rotation probes only the newest objects, unless it has a reason to doubt an older one.
 func TestATruncatedObjectHoldsUpRotationBehindManyNewerOnes(t *testing.T) {
+	testtier.Slow(t)
 	inCluster(t, func(c *cluster) {
 		s, _ := c.startWithOldBackup()
 		c.truncate(keyOf(newData), func(size int) int { return size - 1 })

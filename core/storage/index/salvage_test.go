@@ -15,6 +15,8 @@ import (
 	"ursula/integration/lib/testtier"
 )
 
+const _ = testtier.RaceSkipsSlow
+
 const salvageRows = 600
 
 func salvageKey(i int) []byte { return fmt.Appendf(nil, "n%06d", i) }

@@ -16,6 +16,7 @@ import (
 	"ursula/core/storage/vfs"
 	"ursula/core/storage/vfs/faultfs"
 	"ursula/core/stream"
+	"ursula/integration/lib/testtier"
 )
 
 // filterRows is the most rows that get Pebble's filter, and whose hashes stay in memory.
@@ -34,6 +35,7 @@ func writeUnsized(s *index.Store, rows int, end func() error) (stream.Table, err
 }
 
 func TestATableOfUnknownSizeEqualsOneOfKnownSize(t *testing.T) {
+	testtier.Slow(t)
 	for _, rows := range []int{0, 100, filterRows, 2*filterRows + 1} {
 		disk := newDisk(t)
 		s := open(t, index.Options{FS: disk})
@@ -55,6 +57,7 @@ func TestATableOfUnknownSizeEqualsOneOfKnownSize(t *testing.T) {
 }
 
 func TestATableOfUnknownSizeLeavesNothingAfterAFailure(t *testing.T) {
+	testtier.Slow(t)
 	for name, fail := range map[string]func(*faultfs.FS) error{
 		"the input ends": func(*faultfs.FS) error { return errors.New("cancelled") },
 		"the hashes cannot be read": func(disk *faultfs.FS) error {

@@ -16,6 +16,8 @@ import (
 	"ursula/integration/lib/testtier"
 )
 
+const _ = testtier.RaceSkipsSlow
+
 // groupModel is what one group's log and stable store should hold.
 type groupModel struct {
 	first   uint64
