@@ -49,7 +49,9 @@ func readModule() (packages []*testPackage, err error) {
 }
 
 var (
-	concurrency     = regexp.MustCompile(`(?m)^\s*go |\.Go\b|"sync|net/http`)
+	// concurrency matches what starts a goroutine, and the imports of the test servers and
+	// shared suites that do.
+	concurrency     = regexp.MustCompile(`(?m)^\s*go |\.Go\b|AfterFunc|\.Serve\(|(http|objstore|group)test"`)
 	needsInvariants = regexp.MustCompile(`(?m)^//go:build .*invariants`)
 	testName        = regexp.MustCompile(`^(Test|Fuzz|Example)($|[^a-z])`)
 )

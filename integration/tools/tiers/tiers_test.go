@@ -33,6 +33,8 @@ func TestEachTierSelectsWhatTestsDeclare(t *testing.T) {
 		"suite", "const _ = testtier.Processes; func TestG(t *T) { go f() }; func TestBasic(t *T) { testtier.Basic(t) }",
 		"longest", "const _ = testtier.Processes | testtier.StartFirst; func TestH(t *T) {}",
 		"own", "const _ = testtier.OwnTarget; func TestI(t *T) { go f() }",
+		"locked", `import "sync"; func TestJ(t *T) {}`,
+		"served", "import \"net/http/httptest\"\nfunc TestK(t *T) {}",
 		"untested", `import "sync"`,
 	}
 	for _, c := range []struct {
@@ -40,11 +42,11 @@ func TestEachTierSelectsWhatTestsDeclare(t *testing.T) {
 		long bool
 		want string
 	}{
-		{"unit", false, "[[./plain ./mixed ./heavy ./bubble ./costly ./untested]]"},
-		{"quick", false, "[[-skip ^(TestSlow|TestE)$ ./plain ./mixed ./bubble ./costly]]"},
+		{"unit", false, "[[./plain ./mixed ./heavy ./bubble ./costly ./locked ./served ./untested]]"},
+		{"quick", false, "[[-skip ^(TestSlow|TestE)$ ./plain ./mixed ./bubble ./costly ./locked ./served]]"},
 		{"slow", false, "[[./heavy ./untested] [-run ^(TestSlow|TestE)$ ./mixed ./bubble]]"},
-		{"race", false, "[[./mixed]]"},
-		{"race", true, "[[./mixed ./costly]]"},
+		{"race", false, "[[./mixed ./served]]"},
+		{"race", true, "[[./mixed ./costly ./served]]"},
 		{"race-synctest", false, "[[-skip ^(TestE)$ ./bubble]]"},
 		{"race-synctest", true, "[[./bubble]]"},
 		{"processes", false, "[[./longest ./suite]]"},
