@@ -47,7 +47,7 @@ GATE_NAMED := $(addprefix integration/,$(GATE_CLUSTER) $(GATE_FAULTS) memory cli
 gate-others: long-tools ## the manual, the runbooks on MinIO, the chart, and the other tests on real processes
 	$(LONG_E2E) $(addprefix ./,$(filter-out $(GATE_NAMED),$(PROCESS_PACKAGES))) $(REPORT)
 
-gate-dist: ## the files of a release for both architectures, and the installation from git
+gate-dist: ## two equal builds of a release for both architectures, and the installation from git
 	@$(LONG) $(MAKE) --no-print-directory test-dist
 
 gate-terraform: ## upgrades, replacements and recoveries of what Terraform deploys

@@ -80,7 +80,7 @@ test-monitoring: ## check dashboards and alert rules against the exported metric
 	go -C infra/monitoring test -count=1 ./... $(REPORT)
 
 .PHONY: test-dist
-test-dist: s3-server system-packages python-modules $(SDK)/dist/index.js ## build the files of a release twice, compare them, and install from them
+test-dist: s3-server system-packages python-modules $(SDK)/dist/index.js ## build the files of a release, and install from them
 	go test -vet=off -count=1 -timeout 30m ./integration/dist $(REPORT)
 
 .PHONY: test-terraform test-modules test-production

@@ -3,8 +3,8 @@
 // It also installs the server and the clients as users do, and checks the order of versions.
 // The services of the Compose file run as processes.
 //
-// Only a long run builds for arm64. It builds the working tree as it is, and does not touch its
-// ./dist.
+// Only a long run builds twice, and for arm64. It builds the working tree as it is, and does not
+// touch its ./dist.
 package dist_test
 
 import (
@@ -28,9 +28,15 @@ const (
 
 // TestRelease is one test, because all of it needs the same minutes of building.
 func TestRelease(t *testing.T) {
-	dist, again := build(t, copyTree(t)), build(t, belowSpace(t, copyTree(t)))
+	// The build is below a space, but the scripts of the other subtests get a plain path.
+	built, tree := build(t, belowSpace(t, copyTree(t))), filepath.Join(t.TempDir(), "tree")
+	if err := os.Rename(filepath.Dir(built), tree); err != nil {
+		t.Fatal(err)
+	}
+	dist := filepath.Join(tree, "dist")
 	t.Run("is the same in another folder", func(t *testing.T) {
-		run(t, "diff", "--recursive", dist, again)
+		testtier.LongOnly(t)
+		run(t, "diff", "--recursive", dist, build(t, copyTree(t)))
 	})
 	t.Run("has checksums of all files", func(t *testing.T) {
 		said := run(t, "sh", "-c", "cd "+dist+" && sha256sum --check --strict SHA256SUMS")
