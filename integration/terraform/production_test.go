@@ -118,18 +118,23 @@ func testChanges(t *testing.T, w *workspace, aws *account) {
 	})
 
 	t.Run("without the compressed SSE of terraform.tfvars.example", func(t *testing.T) {
+		testtier.LongOnly(t) // the issuer's plan also changes only settings
 		changes := w.in(t).plan("-var", "compress_sse=false")
 		if want := []string{"update module.nodes.aws_s3_object.cluster"}; !slices.Equal(changes, want) {
 			t.Errorf("it changes %q, want %q", changes, want)
 		}
 	})
 
-	t.Run("scheduled backups", func(t *testing.T) {
+	t.Run("another number of backups", func(t *testing.T) {
+		testtier.LongOnly(t) // the issuer's plan also changes only settings
 		changes := w.in(t).plan("-var", "backup_keep=3")
 		if want := []string{"update module.nodes.aws_s3_object.cluster"}; !slices.Equal(changes, want) {
-			t.Errorf("another number changes %q, want %q", changes, want)
+			t.Errorf("it changes %q, want %q", changes, want)
 		}
-		changes = w.in(t).plan("-var", "backup_interval=0")
+	})
+
+	t.Run("no scheduled backups", func(t *testing.T) {
+		changes := w.in(t).plan("-var", "backup_interval=0")
 		if len(machines(changes)) > 0 || !slices.Contains(changes, `delete module.telemetry.aws_cloudwatch_metric_alarm.health["backup-overdue-a"]`) {
 			t.Errorf("turning them off touches machines, or leaves the alarms: %q", changes)
 		}
