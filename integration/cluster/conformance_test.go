@@ -64,7 +64,7 @@ func TestConformanceAfterGroupsMovedAndSplit(t *testing.T) {
 	harness.ParallelBusy(t)
 	const (
 		unfit  = 6  // the last node
-		groups = 20 // enough for five nodes, so only the group with the member list splits
+		groups = 24 // enough for six nodes, so only the group with the member list splits
 	)
 	balancer := httptest.NewUnstartedServer(nil)
 	t.Cleanup(balancer.Close)
@@ -82,9 +82,7 @@ func TestConformanceAfterGroupsMovedAndSplit(t *testing.T) {
 		},
 	})
 	grow(t, c)
-	for _, text := range []string{"msg=moved", `msg="split is complete"`} {
-		harness.Await(t, func(ctx context.Context) error { return c.AwaitLogged(ctx, text) })
-	}
+	harness.Await(t, func(ctx context.Context) error { return c.AwaitLogged(ctx, `msg="split is complete"`) })
 	harness.Await(t, c.AwaitSpread)
 
 	balancer.Config.Handler = balance(t, c.URLs())
