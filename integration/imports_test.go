@@ -142,7 +142,7 @@ func owners() map[string][]string {
 		"github.com/hashicorp/raft":     {"ursula/core/replication/raftgroup/...", "ursula/core/replication/raftnode", "ursula/core/replication/raftseam", "ursula/core/storage/raftlog/...", "ursula/core/node/migrate", "ursula/infra/rpc/rafttransport/...", simulation},
 		"github.com/hashicorp/go-hclog": {"ursula/core/replication/raftnode"},
 		"github.com/hashicorp/yamux":    {"ursula/infra/rpc/transport"},
-		"github.com/cockroachdb/...":    {"ursula/core/storage/index", "ursula/integration/earlier"},
+		"github.com/cockroachdb/...":    {"ursula/core/storage/index"},
 		"github.com/aws/...":            {"ursula/infra/aws/s3/...", "ursula/infra/aws/secrets/...", "ursula/infra/otel/xray", "ursula/edge/lambda", "ursula/cmd/ursula-lambda"},
 		"github.com/MicahParks/...":     {"ursula/infra/credentials/jwt"},
 		"github.com/pelletier/...":      {"ursula/core/base/tomlfile", "ursula/core/httpapi/access/..."},

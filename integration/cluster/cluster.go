@@ -19,6 +19,7 @@ import (
 	"cmp"
 	"errors"
 	"fmt"
+	"os"
 	"path/filepath"
 	"slices"
 	"strings"
@@ -51,6 +52,11 @@ type Config struct {
 	Seed      uint64 // seed for network delays and losses
 	// DiskBytes is the size of each node's own disk; 0 leaves them on the shared one.
 	DiskBytes int64
+	// Advertised has the address at which the others reach each node, which the member list
+	// records. By default, the kernel chooses free ports. See harness.Reserve.
+	Advertised []string
+
+	saved string // the directory of a saved cluster to start from; see Load
 }
 
 // Cluster is a set of nodes and their network. Except for address lookups, its methods must be
@@ -82,6 +88,9 @@ func Launch(t testing.TB, config Config) *Cluster {
 		c.Store = &Store{Bucket: config.S3.NewStore(t, proxy.URL), Proxy: proxy}
 		if config.Versioned {
 			config.S3.KeepVersions(t, c.Store.Bucket)
+		}
+		if config.saved != "" {
+			config.S3.Upload(t, c.Store.Bucket, filepath.Join(config.saved, savedStore))
 		}
 	}
 	if config.Alone {
@@ -180,7 +189,7 @@ func (c *Cluster) launch(t testing.TB, config Config) {
 		}
 		c.addresses = append(c.addresses, harness.Address(t, host))
 	}
-	c.Network = NewNetwork(t, config.Seed, c.addresses...)
+	c.Network = NewNetwork(t, config.Seed, c.addresses, config.Advertised)
 	initial := make([]int, cmp.Or(config.InitialMembers, count))
 	for i := range initial {
 		initial[i] = i + 1
@@ -230,6 +239,11 @@ func (c *Cluster) start(t testing.TB, id int, flags []string) *Node {
 		first = args
 	}
 	server := harness.Config{Dir: filepath.Join(disk, "data"), Args: first, Env: env, Binary: config.Binary}
+	if config.saved != "" {
+		if err := os.Rename(savedNode(config.saved, id), server.Dir); err != nil {
+			t.Fatal(err)
+		}
+	}
 	if config.Host != nil {
 		server.Host = config.Host(id)
 	}

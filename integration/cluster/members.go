@@ -30,9 +30,11 @@ type Status struct {
 		Cold      struct{ Missing int }
 	}
 	Groups []struct {
-		ID     uint32
-		Leader string
-		Voters []string
+		ID      uint32
+		Leader  string
+		Voters  []string
+		Streams int
+		Slots   int
 	}
 }
 

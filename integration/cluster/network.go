@@ -32,8 +32,9 @@ type Network struct {
 
 // NewNetwork returns a network to the nodes that will listen at the given addresses. Either each
 // has a host of its own, from which the node also dials, or all are on 127.0.0.1 and use no TLS.
-// The seed determines delays and losses.
-func NewNetwork(t testing.TB, seed uint64, addresses ...string) *Network {
+// The proxies listen at the advertised addresses, or at free ports if those are nil. The seed
+// determines delays and losses.
+func NewNetwork(t testing.TB, seed uint64, addresses, advertised []string) *Network {
 	t.Helper()
 	n := &Network{links: map[[2]int]*link{}, hosts: map[string]int{sharedHost: outside}}
 	ctx, stop := context.WithCancel(context.Background())
@@ -43,7 +44,14 @@ func NewNetwork(t testing.TB, seed uint64, addresses ...string) *Network {
 		host, _, _ := strings.Cut(address, ":")
 		n.hosts[host] = i + 1
 		n.sharesHost = n.sharesHost || host == sharedHost
-		n.proxies = append(n.proxies, &proxy{network: n, node: i + 1, address: harness.Address(t, "127.0.0.1"), target: address})
+		p := &proxy{network: n, node: i + 1, target: address}
+		if advertised == nil {
+			p.address = harness.Address(t, sharedHost)
+		} else {
+			p.address = advertised[i]
+			harness.Reserve(t, p.address)
+		}
+		n.proxies = append(n.proxies, p)
 	}
 	for from := range len(addresses) + 1 {
 		for to := range len(addresses) + 1 {

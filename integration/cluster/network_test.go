@@ -27,7 +27,7 @@ func echoesAt(t *testing.T, count int, host func(node int) string) *Network {
 		go echo(listener)
 		addresses[i] = listener.Addr().String()
 	}
-	return NewNetwork(t, 1, addresses...)
+	return NewNetwork(t, 1, addresses, nil)
 }
 
 func echo(listener net.Listener) {

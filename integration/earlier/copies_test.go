@@ -36,30 +36,22 @@ func (c copied) run(t *testing.T, server string, flags ...string) {
 // where those of trimmed sources end, and that the command has created them, without which it
 // deletes none.
 func TestCopiesAreContinued(t *testing.T) {
-	t.Parallel()
-	for _, name := range archives(t) {
-		if slices.Contains([]string{"bf7faf3", "482e74b", "6ffa975", "070537e", "fb65518"}, name) {
-			// These builds predate release 0.4.
-			continue
-		}
-		t.Run(name, func(t *testing.T) {
-			harness.Parallel(t)
-			url := harness.Start(t, harness.Config{Dir: filepath.Join(unpack(t, name), "data")}).URL()
-			w := writer{t: t, client: wire.New(url)}
-			for _, c := range append(writer{folder: inBucket}.copies(), writer{folder: onDisk}.copies()...) {
-				before := w.ask(c.copy).Body
-				w.append(c.source, `"later"`, jsonType)
-				c.run(t, url)
-				want := strings.TrimSuffix(string(before), "]") + ",\n\"later\"]"
-				if got := w.ask(c.copy).Body; !bytes.Equal(got, []byte(want)) {
-					t.Errorf("%s has %s, want %s", c.copy, got, want)
-				}
-				w.must(w.client.Delete(t.Context(), c.source))
-				c.run(t, url, "--delete")
-				if status := w.ask(c.copy).Status; status != http.StatusNotFound {
-					t.Errorf("%s gets %d after the deletion of its source", c.copy, status)
-				}
+	eachFrom(t, 4, func(t *testing.T, dir string) {
+		url := harness.Start(t, harness.Config{Dir: filepath.Join(dir, "data")}).URL()
+		w := writer{t: t, client: wire.New(url)}
+		for _, c := range append(writer{folder: inBucket}.copies(), writer{folder: onDisk}.copies()...) {
+			before := w.ask(c.copy).Body
+			w.append(c.source, `"later"`, jsonType)
+			c.run(t, url)
+			want := strings.TrimSuffix(string(before), "]") + ",\n\"later\"]"
+			if got := w.ask(c.copy).Body; !bytes.Equal(got, []byte(want)) {
+				t.Errorf("%s has %s, want %s", c.copy, got, want)
 			}
-		})
-	}
+			w.must(w.client.Delete(t.Context(), c.source))
+			c.run(t, url, "--delete")
+			if status := w.ask(c.copy).Status; status != http.StatusNotFound {
+				t.Errorf("%s gets %d after the deletion of its source", c.copy, status)
+			}
+		}
+	})
 }

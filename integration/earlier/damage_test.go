@@ -41,9 +41,7 @@ func makeDamaged(t *testing.T, archive string) {
 		return err == nil && reply.Status >= http.StatusInternalServerError && fileWith(server.Dir(), "damage/g00000/") != ""
 	})
 	server.Kill()
-	if err := os.CopyFS(filepath.Join(archive, damagedDir), os.DirFS(server.Dir())); err != nil {
-		t.Fatal(err)
-	}
+	copyDir(t, server.Dir(), filepath.Join(archive, damagedDir))
 }
 
 // replaceInObject replaces a word in the cold object of a data directory that contains it.
@@ -62,23 +60,20 @@ func replaceInObject(t *testing.T, dir, word, with string) {
 // TestListedDamageIsKeptUntilItIsRepaired reads the stream only after the repair, so the node knows
 // of the damage from the list of the release.
 func TestListedDamageIsKeptUntilItIsRepaired(t *testing.T) {
-	for _, release := range harness.ReleasesFrom(7) {
-		t.Run(release.Name, func(t *testing.T) {
-			harness.Parallel(t)
-			dir := filepath.Join(unpack(t, release.Commit[:7]), damagedDir)
-			// The next checksum scan would find the damage again, and is due once the archive is
-			// six days old.
-			patrol := fmt.Appendf(nil, `{"began":%[1]q,"covered":%[1]q,"done":true}`, time.Now().UTC().Format(time.RFC3339))
-			if err := os.WriteFile(filepath.Join(dir, "patrol.json"), patrol, 0o600); err != nil {
-				t.Fatal(err)
-			}
-			server := harness.Start(t, harness.Config{Dir: dir})
-			harness.Until(t, "the node reports the damage", func() bool { return server.Metric(damagedMetric) == 1 })
-			server.Kill()
-			replaceInObject(t, dir, damagedWord, goodWord)
-			server.Restart()
-			harness.Until(t, "the node reports no damage", func() bool { return server.Metric(damagedMetric) == 0 })
-			require(t, wire.New(server.URL()), []answer{{Path: "victim", Status: http.StatusOK, Body: []byte(victim())}})
-		})
-	}
+	eachFrom(t, 7, func(t *testing.T, archive string) {
+		dir := filepath.Join(archive, damagedDir)
+		// The next checksum scan would find the damage again, and is due once the archive is
+		// six days old.
+		patrol := fmt.Appendf(nil, `{"began":%[1]q,"covered":%[1]q,"done":true}`, time.Now().UTC().Format(time.RFC3339))
+		if err := os.WriteFile(filepath.Join(dir, "patrol.json"), patrol, 0o600); err != nil {
+			t.Fatal(err)
+		}
+		server := harness.Start(t, harness.Config{Dir: dir})
+		harness.Until(t, "the node reports the damage", func() bool { return server.Metric(damagedMetric) == 1 })
+		server.Kill()
+		replaceInObject(t, dir, damagedWord, goodWord)
+		server.Restart()
+		harness.Until(t, "the node reports no damage", func() bool { return server.Metric(damagedMetric) == 0 })
+		require(t, wire.New(server.URL()), []answer{{Path: "victim", Status: http.StatusOK, Body: []byte(victim())}})
+	})
 }

@@ -3,10 +3,10 @@ package earlier
 import (
 	"bytes"
 	"path/filepath"
+	"slices"
 	"strings"
 	"testing"
 
-	"ursula/integration/lib/archive"
 	"ursula/integration/lib/harness"
 	"ursula/integration/lib/testtier"
 	"ursula/integration/lib/wire"
@@ -20,7 +20,7 @@ func TestMain(m *testing.M) { harness.Main(m) }
 // byte, goes on writing, and has all of it after a kill.
 func TestDirectories(t *testing.T) {
 	each(t, func(t *testing.T, dir string) {
-		goOn(t, harness.Config{Dir: filepath.Join(dir, "data")}, load(t, filepath.Join(dir, "answers.json")))
+		goOn(t, harness.Config{Dir: filepath.Join(dir, "data")}, load(t, filepath.Join(dir, answersFile)))
 	})
 }
 
@@ -28,7 +28,7 @@ func TestDirectories(t *testing.T) {
 func TestDirectoriesMoveToTheIndex(t *testing.T) {
 	each(t, func(t *testing.T, dir string) {
 		data := filepath.Join(dir, "data")
-		goOn(t, harness.Config{Dir: data, Args: []string{"--cache-streams", "1"}}, load(t, filepath.Join(dir, "answers.json")))
+		goOn(t, harness.Config{Dir: data, Args: []string{"--cache-streams", "1"}}, load(t, filepath.Join(dir, answersFile)))
 		if tables, err := filepath.Glob(filepath.Join(data, "index", "*.sst")); len(tables) == 0 {
 			t.Errorf("the index has no table: %v", err)
 		}
@@ -41,15 +41,42 @@ func TestBuckets(t *testing.T) {
 	each(t, func(t *testing.T, dir string) {
 		data, store := filepath.Join(t.TempDir(), "data"), "dir:"+filepath.Join(dir, "bucket")
 		t.Log(harness.Command(t, nil, "ctl", "restore", "--from", store, "--data", data))
-		var want []answer
-		for _, a := range load(t, filepath.Join(dir, "answers.json")) {
-			// A restore renews what expires by use.
-			if !strings.Contains(a.Path, strings.TrimSuffix(onDisk, "/")) && a.Path != inBucket+"short" {
-				want = append(want, a)
-			}
-		}
-		goOn(t, harness.Config{Dir: data, Args: []string{"--cold", store}}, want)
+		goOn(t, harness.Config{Dir: data, Args: []string{"--cold", store}}, answersOfBucket(t, dir))
 	})
+}
+
+// TestBackups does the same with the backup in each bucket, which it restores into another store.
+func TestBackups(t *testing.T) {
+	eachOf(t, newestOrAll(), func(t *testing.T, dir string) {
+		data, store := filepath.Join(t.TempDir(), "data"), "dir:"+t.TempDir()
+		t.Log(harness.Command(t, nil, "ctl", "restore", "--from", "dir:"+filepath.Join(dir, "bucket"), "--backup", "kept", "--to", store, "--data", data))
+		goOn(t, harness.Config{Dir: data, Args: []string{"--cold", store}}, answersOfBucket(t, dir))
+	})
+}
+
+// TestRecoveredDirectories does the same with a server that is recovered from each data directory.
+func TestRecoveredDirectories(t *testing.T) {
+	eachOf(t, newestOrAll(), func(t *testing.T, dir string) {
+		data := filepath.Join(t.TempDir(), "data")
+		t.Log(harness.Command(t, nil, "ctl", "recover", "--data", filepath.Join(dir, "data"), "--into", data))
+		goOn(t, harness.Config{Dir: data}, withoutShortLived(load(t, filepath.Join(dir, answersFile))))
+	})
+}
+
+// newestOrAll returns the archive of the last release, or all archives in a long run.
+func newestOrAll() []string {
+	return testtier.Scale([]string{harness.LastRelease().Commit[:7]}, archivesIn("."))
+}
+
+// answersOfBucket returns the answers about the streams that an archive's bucket has.
+func answersOfBucket(t *testing.T, dir string) []answer {
+	isOnDisk := func(a answer) bool { return strings.Contains(a.Path, strings.TrimSuffix(onDisk, "/")) }
+	return withoutShortLived(slices.DeleteFunc(load(t, filepath.Join(dir, answersFile)), isOnDisk))
+}
+
+// withoutShortLived drops the streams that expire by use, which a restore renews.
+func withoutShortLived(answers []answer) []answer {
+	return slices.DeleteFunc(answers, func(a answer) bool { return strings.HasSuffix(a.Path, "/short") })
 }
 
 // TestDirectoriesAge opens the directories more than a year from now, and scrubs them, as the
@@ -60,7 +87,7 @@ func TestDirectoriesAge(t *testing.T) {
 		server := harness.Start(t, config)
 		scrub(t, server)
 		server.Kill()
-		goOn(t, config, load(t, filepath.Join(dir, "answers.json")))
+		goOn(t, config, load(t, filepath.Join(dir, answersFile)))
 	})
 }
 
@@ -73,33 +100,30 @@ func scrub(t *testing.T, server *harness.Server) {
 	}
 }
 
-// each unpacks each archive for a test of its own.
+// each unpacks each archive of a single node for a test of its own.
 func each(t *testing.T, test func(t *testing.T, dir string)) {
-	for _, name := range archives(t) {
+	eachOf(t, archivesIn("."), test)
+}
+
+// eachFrom is each for the archives of the releases that have at least a feature version.
+func eachFrom(t *testing.T, featureVersion uint64, test func(t *testing.T, dir string)) {
+	var names []string
+	for _, r := range harness.Releases() {
+		if r.FeatureVersion >= featureVersion {
+			names = append(names, r.Commit[:7])
+		}
+	}
+	eachOf(t, names, test)
+}
+
+func eachOf(t *testing.T, names []string, test func(t *testing.T, dir string)) {
+	t.Parallel()
+	for _, name := range names {
 		t.Run(name, func(t *testing.T) {
 			harness.Parallel(t)
 			test(t, unpack(t, name))
 		})
 	}
-}
-
-func archives(t *testing.T) (names []string) {
-	found, err := filepath.Glob("testdata/*.tar.gz")
-	if err != nil || len(found) == 0 {
-		t.Fatalf("no archives: %v", err)
-	}
-	for _, path := range found {
-		names = append(names, strings.TrimSuffix(filepath.Base(path), ".tar.gz"))
-	}
-	return names
-}
-
-func unpack(t *testing.T, name string) string {
-	dir := t.TempDir()
-	if err := archive.Unpack(filepath.Join("testdata", name+".tar.gz"), dir); err != nil {
-		t.Fatal(err)
-	}
-	return dir
 }
 
 // goOn starts a server that is to answer as an earlier build did.
@@ -172,7 +196,8 @@ func extend(t *testing.T, client *wire.Client, a answer) answer {
 		more = []byte("\x04more") // with its length, as a bucket with the setting yjs requires
 	}
 	w := writer{t: t, client: client}
-	next := w.append(a.Path, string(more), wire.Type(a.Header["Content-Type"])).Next()
+	// The producer makes a repeated request harmless.
+	next := w.append(a.Path, string(more), append(wire.Producer("extender", 0, 0), wire.Type(a.Header["Content-Type"]))...).Next()
 	if old, ends := bytes.CutSuffix(a.Body, []byte("]")); inJSON && ends {
 		more = append(more, ']')
 		if a.Body = old; len(old) > len("[") {

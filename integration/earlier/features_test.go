@@ -120,6 +120,7 @@ type claim struct {
 	Token      string `json:"token"`
 	Streams    []struct {
 		Path       string          `json:"path"`
+		Acked      string          `json:"acked_offset"`
 		Tail       string          `json:"tail_offset"`
 		HasPending bool            `json:"has_pending"`
 		Attempt    json.RawMessage `json:"attempt"`

@@ -2,8 +2,6 @@ package earlier
 
 import (
 	"bytes"
-	"encoding/json"
-	"errors"
 	"flag"
 	"fmt"
 	"io"
@@ -12,19 +10,19 @@ import (
 	"os"
 	"path"
 	"path/filepath"
+	"slices"
 	"strings"
 	"testing"
 	"time"
 
 	"ursula/integration/cluster"
-	"ursula/integration/lib/archive"
 	"ursula/integration/lib/harness"
 	"ursula/integration/lib/rebuild"
 	"ursula/integration/lib/s3server"
 	"ursula/integration/lib/wire"
 )
 
-var made = flag.String("make", "", "`name` of an archive to make with the program in "+harness.BinaryVar)
+var made = flag.String("make", "", "make the archives of the `release`, such as 0.10")
 
 const (
 	groups   = 3
@@ -35,16 +33,27 @@ const (
 
 var small = []string{"--hot-bytes", "4MiB", "--segment-bytes", "1MiB", "--cache-streams", "5"}
 
-// TestMake writes an archive, if it is told to.
+// TestMake writes the archives of a release, if it is told to.
 func TestMake(t *testing.T) {
 	if *made == "" {
 		t.Skip("needs -make")
 	}
-	all, store := t.TempDir(), makeBucket(t)
-	bucket, data := filepath.Join(all, "bucket"), filepath.Join(all, "data")
-	if err := os.CopyFS(bucket, os.DirFS(store.Dir)); err != nil {
-		t.Fatal(err)
+	releases := harness.Releases()
+	i := slices.IndexFunc(releases, func(r harness.Released) bool { return r.Name == *made })
+	if i < 1 {
+		t.Fatalf("the table of releases lacks %s, or a release before it", *made)
 	}
+	release := releases[i]
+	t.Setenv(harness.BinaryVar, harness.Release(t, release.Name))
+	t.Run("node", func(t *testing.T) { makeNode(t, release.Commit[:7]) })
+	t.Run("migrated", func(t *testing.T) { makeMigrated(t, release.Commit[:7]) })
+	t.Run("clusters", func(t *testing.T) { makeClusters(t, release, releases[i-1]) })
+}
+
+// makeNode archives a store, and the data directories of single nodes.
+func makeNode(t *testing.T, name string) {
+	all, store := t.TempDir(), makeBucket(t)
+	copyDir(t, store.Dir, filepath.Join(all, "bucket"))
 	server := rebuild.Start(t, store, harness.Config{Args: small})
 	leaveStore(t, server, store)
 	// The restored streams are then in the index and in snapshots, and the later ones in the
@@ -58,15 +67,13 @@ func TestMake(t *testing.T) {
 		short, err := client.Head(t.Context(), onDisk+"short")
 		return err == nil && short.Status == http.StatusNotFound
 	})
-	answers, err := json.MarshalIndent(append(ask(t, client, inBucket, onDisk), writer{t: t, client: client}.ask(bookmarked)), "", "\t")
+	save(t, filepath.Join(all, answersFile), append(ask(t, client, inBucket, onDisk), writer{t: t, client: client}.ask(bookmarked)))
 	server.Kill()
+	copyDir(t, server.Dir(), filepath.Join(all, "data"))
 	makeDamaged(t, all)
 	makeScheduled(t, all)
-	if err := errors.Join(err, os.CopyFS(data, os.DirFS(server.Dir())),
-		os.WriteFile(filepath.Join(all, "answers.json"), answers, 0o600),
-		archive.Pack(filepath.Join("testdata", *made+".tar.gz"), all)); err != nil {
-		t.Fatal(err)
-	}
+	makePieces(t, all)
+	pack(t, name, all)
 }
 
 // bookmark subscribes to so many finished streams that, from release 0.8 on, the subscription

@@ -8,23 +8,40 @@ import (
 	"strings"
 	"testing"
 
-	"ursula/integration/lib/archive"
 	"ursula/integration/lib/harness"
-	"ursula/integration/lib/testtier"
 	"ursula/integration/lib/wire"
 )
 
 func legacy(position int) string { return fmt.Sprintf("%016d_%016d", 0, position) }
 
+const (
+	// migratedDir has the data directory of release 0.1, and what later releases have made of it.
+	migratedDir  = "migrated"
+	firstRelease = "cdaa77f"
+)
+
 // unpackFirst returns the configuration of a server on the directory of 0.1, and that release's
 // answers.
 func unpackFirst(t *testing.T) (harness.Config, []answer) {
 	t.Helper()
-	dir := t.TempDir()
-	if err := archive.Unpack(firstRelease, dir); err != nil {
-		t.Fatal(err)
-	}
-	return harness.Config{Dir: filepath.Join(dir, "data"), Args: firstFlags("--evict-at")}, load(t, filepath.Join(dir, "answers.json"))
+	return unpackMigrated(t, firstRelease)
+}
+
+func unpackMigrated(t *testing.T, name string) (harness.Config, []answer) {
+	t.Helper()
+	dir := unpack(t, filepath.Join(migratedDir, name))
+	args := []string{"--groups", "3", "--hot-bytes", "4MiB", "--segment-bytes", "1MiB", "--flush-at", "0.01", "--evict-at", "0.02"}
+	return harness.Config{Dir: filepath.Join(dir, "data"), Args: args}, load(t, filepath.Join(dir, answersFile))
+}
+
+// makeMigrated archives the directory of 0.1 after a release has migrated it, and has written a
+// node.json and snapshots of its own.
+func makeMigrated(t *testing.T, name string) {
+	config, want := unpackFirst(t)
+	server := harness.Start(t, config)
+	require(t, wire.New(server.URL()), want)
+	server.Kill()
+	pack(t, filepath.Join(migratedDir, name), filepath.Dir(config.Dir))
 }
 
 // reads requires a status from an offset on, and with 200 a body.
@@ -44,30 +61,47 @@ func (w writer) endsAt(reply wire.Reply, position int) {
 	}
 }
 
-func TestTheFirstReleaseIsMigrated(t *testing.T) {
-	harness.Parallel(t)
-	config, want := unpackFirst(t)
-	goOn(t, config, want)
-	if old, _ := filepath.Glob(filepath.Join(config.Dir, "cold", "*", "*.seg")); len(old) > 0 {
-		t.Errorf("old objects are left: %v", old)
+// TestMigratedDirectories opens the directory of 0.1, and each release's migration of it.
+func TestMigratedDirectories(t *testing.T) {
+	t.Parallel()
+	for _, name := range archivesIn(migratedDir) {
+		t.Run(name, func(t *testing.T) {
+			harness.Parallel(t)
+			config, want := unpackMigrated(t, name)
+			goOn(t, config, want)
+			if old, _ := filepath.Glob(filepath.Join(config.Dir, "cold", "*", "*.seg")); len(old) > 0 {
+				t.Errorf("old objects are left: %v", old)
+			}
+		})
 	}
 }
 
-// A release has migrated the directory, and written a node.json and snapshots of its own.
-func TestAMigrationByAReleaseOpens(t *testing.T) {
-	testtier.In(t, testtier.Releases)
-	t.Parallel()
-	for _, release := range harness.ReleasesFrom(2) { // 0.2 has no migration
-		t.Run(release.Name, func(t *testing.T) {
-			harness.Parallel(t)
-			config, want := unpackFirst(t)
-			earlier := config
-			earlier.Binary = harness.Release(t, release.Commit)
-			server := harness.Start(t, earlier)
-			require(t, wire.New(server.URL()), want)
-			server.Kill()
-			goOn(t, config, want)
-		})
+// TestAMigratedClusterKeepsItsOffsets reads from offsets of 0.1 at each member, and follows a
+// stream at a new edge. The members had snapshots at different indexes, and each has migrated by
+// itself.
+func TestAMigratedClusterKeepsItsOffsets(t *testing.T) {
+	harness.Parallel(t)
+	c, _ := startCluster(t, "0.1-disk")
+	edge := c.StartEdge(t)
+	for _, server := range c.All() {
+		for _, folder := range []string{inBucket, onDisk} {
+			w := writer{t, patient(server), folder}
+			w.endsAt(w.reads("text", legacy(7), 200, "stream!"), 14)
+			w.endsAt(w.reads("large", legacy(7*6999), 200, "a line\n"), 7*7000)
+		}
+	}
+	tail, err := wire.New(edge.URL()).Follow(t.Context(), inBucket+"text", legacy(14))
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer tail.Close()
+	w := writer{t, patient(c.Node(1)), inBucket}
+	w.append("text", "+", append(wire.Producer("p", 0, 0), wire.Type("text/plain"))...)
+	for received := ""; received != "+"; {
+		batch, err := tail.Next()
+		if received += string(batch.Data); err != nil || batch.Next != legacy(14+len(received)) {
+			t.Fatalf("after %q, an event ends at %s: %v", received, batch.Next, err)
+		}
 	}
 }
 

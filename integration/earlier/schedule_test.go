@@ -1,8 +1,6 @@
 package earlier
 
 import (
-	"errors"
-	"os"
 	"path/filepath"
 	"slices"
 	"strings"
@@ -36,37 +34,30 @@ func makeScheduled(t *testing.T, archive string) {
 	// A backup replaces this one only if the record has counted a quarter of an interval since.
 	harness.Sleep(t.Context(), backupInterval/2)
 	server.Kill()
-	dir := filepath.Join(archive, scheduledDir)
-	dataErr := os.CopyFS(filepath.Join(dir, "data"), os.DirFS(server.Dir()))
-	storeErr := os.CopyFS(filepath.Join(dir, "store"), os.DirFS(store))
-	if err := errors.Join(dataErr, storeErr); err != nil {
-		t.Fatal(err)
-	}
+	copyDir(t, server.Dir(), filepath.Join(archive, scheduledDir, "data"))
+	copyDir(t, store, filepath.Join(archive, scheduledDir, "store"))
 }
 
 // TestTheScheduleKeepsRotatingItsBackups continues the schedule of a release, whose next backup is
 // due. It must replace the backup that the release's record names, and no other.
 func TestTheScheduleKeepsRotatingItsBackups(t *testing.T) {
-	for _, release := range harness.ReleasesFrom(8) {
-		t.Run(release.Name, func(t *testing.T) {
-			harness.Parallel(t)
-			dir := filepath.Join(unpack(t, release.Commit[:7]), scheduledDir)
-			store := filepath.Join(dir, "store")
-			before := backupsIn(store)
-			if len(before) != 2 || before[0] != handMade {
-				t.Fatalf("the archive has the backups %v", before)
-			}
-			harness.Start(t, harness.Config{Dir: filepath.Join(dir, "data"), Args: scheduleFlags(store)})
-			var after []string
-			harness.Until(t, "the store lacks "+before[1], func() bool {
-				after = backupsIn(store)
-				return !slices.Contains(after, before[1])
-			})
-			if len(after) < 2 || after[0] != handMade {
-				t.Errorf("the backups are %v, want %s and a new one", after, handMade)
-			}
+	eachFrom(t, 8, func(t *testing.T, archive string) {
+		dir := filepath.Join(archive, scheduledDir)
+		store := filepath.Join(dir, "store")
+		before := backupsIn(store)
+		if len(before) != 2 || before[0] != handMade {
+			t.Fatalf("the archive has the backups %v", before)
+		}
+		harness.Start(t, harness.Config{Dir: filepath.Join(dir, "data"), Args: scheduleFlags(store)})
+		var after []string
+		harness.Until(t, "the store lacks "+before[1], func() bool {
+			after = backupsIn(store)
+			return !slices.Contains(after, before[1])
 		})
-	}
+		if len(after) < 2 || after[0] != handMade {
+			t.Errorf("the backups are %v, want %s and a new one", after, handMade)
+		}
+	})
 }
 
 // backupsIn returns the sorted names of the backups in a directory store.

@@ -15,56 +15,21 @@ import (
 	"ursula/integration/lib/wire"
 )
 
-// TestJobsAreWorkedThroughARollingUpgrade finishes one of the jobs that release 0.5 has queued
-// after each step of an upgrade. The worker always asks for the worker extension, and gets it only
-// when no member of 0.5 is left.
+// TestJobsAreWorkedThroughARollingUpgrade finishes one of the jobs that the last release has queued
+// after each step of an upgrade. The worker extension works throughout.
 func TestJobsAreWorkedThroughARollingUpgrade(t *testing.T) {
 	testtier.In(t, testtier.Releases)
 	harness.Parallel(t)
-	c := cluster.Start(t, cluster.Config{Binary: harness.Release(t, "0.5"), Args: []string{"--groups", "2"}})
-	q := queue{writer: writer{t, wire.Over(c.Node(1).URL(), repeating{}), "jobs/"}}
-	q.fill(7)
-	upgrade := func(id int) {
-		node := c.Node(id)
-		node.Kill()
-		node.WithBinary(os.Getenv(harness.BinaryVar))
-		node.Restart()
-		node.AwaitReady()
-	}
-	plain := func(step string) {
-		t.Helper()
-		if l := q.finishJob(); len(l.Extensions) > 0 || l.Length != configuredLease || l.last().Attempt.Count != 0 || l.last().Closed {
-			t.Fatalf("%s: the extension is on: %+v", step, l)
-		}
-	}
-	plain("before the upgrade")
-	upgrade(1)
-	plain("with one upgraded member")
-	upgrade(2)
-	plain("with two upgraded members")
-	c.Node(3).Kill() // so an upgraded member drives the subscription
-	plain("while the member of 0.5 is down")
-	plain("after an upgraded member was sent an attempt")
-
-	upgrade(3)
-	for _, node := range c.Nodes() {
-		await(t, func() bool {
-			status, err := node.Status(t.Context())
-			return err == nil && status.FeatureVersion >= 6
-		})
-	}
+	c := cluster.Start(t, cluster.Config{Binary: harness.Earlier(t), Args: []string{"--groups", "2"}})
+	q := queue{writer: writer{t, patient(c.Node(1)), "jobs/"}}
+	q.fill(5)
 	q.finishJob()
 	for _, node := range c.Nodes() {
-		node.Kill()
-	}
-	for _, node := range c.Nodes() {
-		node.Relaunch()
-	}
-	c.AwaitReady()
-	l := q.lease()
-	if last := l.last(); !slices.Equal(l.pending(), q.waiting) || !slices.Contains(l.Extensions, "worker-v1") || l.Length != askedLease ||
-		last.Attempt.Count != reportedAttempt || !last.Closed {
-		t.Errorf("after the upgrade and a restart: %+v", l)
+		replaceProgram(node, os.Getenv(harness.BinaryVar))
+		l := q.finishJob()
+		if last := l.last(); !slices.Contains(l.Extensions, "worker-v1") || l.Length != askedLease || last.Attempt.Count != reportedAttempt || !last.Closed {
+			t.Errorf("after the upgrade of node %d: %+v", node.ID, l)
+		}
 	}
 }
 

@@ -43,6 +43,15 @@ func Address(t testing.TB, host string) string {
 	return fmt.Sprintf("%s:%d", host, bound.(*syscall.SockaddrInet4).Port)
 }
 
+// Reserve waits until no other test uses a fixed address, and keeps it until the test ends. It is
+// for addresses that stored data records. The port must be below the range from which the kernel
+// chooses.
+func Reserve(t testing.TB, address string) {
+	t.Helper()
+	file := lock(t, address, 0)
+	t.Cleanup(func() { unlock(file) })
+}
+
 // releaseTimeout is how long Listen waits for an address that is in use.
 const releaseTimeout = 10 * time.Second
 

@@ -6,7 +6,9 @@ import (
 	"crypto/sha256"
 	"fmt"
 	"io"
+	"io/fs"
 	"net/http"
+	"os"
 	"strings"
 	"testing"
 	"time"
@@ -36,6 +38,26 @@ func (s *Server) KeepVersions(t testing.TB, store Store) {
 	t.Helper()
 	bucket, _, _ := strings.Cut(strings.TrimPrefix(store.URL, "s3://"), "/")
 	s.Do(t, http.MethodPut, bucket+"?versioning=", []byte("<VersioningConfiguration><Status>Enabled</Status></VersioningConfiguration>"))
+}
+
+// Upload stores the files below a directory as the objects of a store. Files that are merely copied
+// into Store.Dir have no entity tags.
+func (s *Server) Upload(t testing.TB, store Store, dir string) {
+	t.Helper()
+	files := os.DirFS(dir)
+	err := fs.WalkDir(files, ".", func(key string, entry fs.DirEntry, err error) error {
+		if err != nil || entry.IsDir() {
+			return err
+		}
+		content, err := fs.ReadFile(files, key)
+		if err == nil {
+			s.Do(t, http.MethodPut, strings.TrimPrefix(store.URL, "s3://")+"/"+key, content)
+		}
+		return err
+	})
+	if err != nil {
+		t.Fatal(err)
+	}
 }
 
 // sign adds a signature of version 4.
