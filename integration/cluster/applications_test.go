@@ -3,26 +3,58 @@ package cluster
 import (
 	"fmt"
 	"net/http"
-	"os"
 	"strings"
 	"testing"
 
+	"ursula/integration/lib/archive"
 	"ursula/integration/lib/harness"
 	"ursula/integration/lib/rebuild"
-	"ursula/integration/lib/s3server"
-	"ursula/integration/lib/testtier"
 	"ursula/integration/lib/wire"
 )
 
-// TestApplicationSettingsAfterAnUpgrade turns on message_offsets and yjs for what release 0.3 has
+// startBucketsOfRelease3 starts a cluster with an edge from an archive of release 0.3, the last
+// without folds, application settings and the roots of buckets. It has these streams:
+//
+//	/apps/log                           two insert events, a and b, in one append
+//	/apps/doc, /apps/bare, /apps/text   one Yjs update
+//	/rooms/a                            updates(0, 1000, 100)
+//	/acme/__ds/old, /acme/run/log       the messages 1 and 2
+func startBucketsOfRelease3(t *testing.T) *Cluster {
+	dir := t.TempDir()
+	if err := archive.Unpack("testdata/buckets-0.3.tar.gz", dir); err != nil {
+		t.Fatal(err)
+	}
+	config := Load(t, dir)
+	config.Edges, config.Args = 1, []string{"--cold-interval", "1s"}
+	return Start(t, config)
+}
+
+// TestOldBucketsGetFoldsAndRoots compacts a stream of release 0.3, and reads others below the root
+// of their bucket.
+func TestOldBucketsGetFoldsAndRoots(t *testing.T) {
+	harness.Parallel(t)
+	c := startBucketsOfRelease3(t)
+	client := wire.NewPatient(c.Node(1).URL())
+	configureBucket(t, client, "/rooms", `{"compact_state":true,"keep_bytes":1000}`)
+	awaitHead(t, client, "/rooms/a", "Stream-Compacted-Offset", "Stream-Next-Offset")
+	for _, url := range c.URLs() {
+		if got := inSmallPages(t, wire.NewPatient(url), "/rooms/a"); got != string(array(updates(900, 1000, 100))) {
+			t.Errorf("from %s: %.200s", url, got)
+		}
+		answers(t, url, "GET", acmeRoot+"run/log", "", http.StatusOK, "[2]")
+		answers(t, url, "GET", "/acme/__ds/old", "", http.StatusOK, "[1]")
+	}
+	const config = `{"type":"pull-wake","pattern":"**","wake_stream":"wakes"}`
+	answers(t, c.Node(1).URL(), "PUT", acmeRoot+"a/b/c", "", http.StatusCreated, "")
+	answers(t, c.Node(2).URL(), "PUT", acmeRoot+"__ds/subscriptions/s", config, http.StatusCreated, `"path":"a/b/c"`)
+}
+
+// TestOldBucketsGetApplicationSettings turns on message_offsets and yjs for what release 0.3 has
 // written. It reads from nodes, from an edge, from the object store alone, and after a restore.
-func TestApplicationSettingsAfterAnUpgrade(t *testing.T) {
-	testtier.In(t, testtier.Releases)
+func TestOldBucketsGetApplicationSettings(t *testing.T) {
 	harness.Parallel(t)
 	const log, doc, bare, text = "/apps/log", "/apps/doc", "/apps/bare", "/apps/text"
-	c := Start(t, Config{
-		Edges: 1, S3: s3server.Start(t), Args: []string{"--groups", "2", "--cold-interval", "1s"}, Binary: harness.Release(t, "0.3"),
-	})
+	c := startBucketsOfRelease3(t)
 	ctx, ok, asJSON := t.Context(), succeeds(t), wire.Type("application/json")
 	node, edge := wire.NewPatient(c.Node(1).URL()), wire.NewPatient(c.Edges()[0].URL())
 	const event = `{"key":"%s","headers":{"operation":"insert"%s}}`
@@ -30,23 +62,7 @@ func TestApplicationSettingsAfterAnUpgrade(t *testing.T) {
 	ending := func(key, offset string) string { return fmt.Sprintf(event, key, `,"offset":"`+offset+`"`) }
 	update := "\x7f" + strings.Repeat("u", 0x7f)
 
-	ok(node.Do(ctx, http.MethodPut, "/apps", nil))
-	second := ok(node.Create(ctx, log, array(plain("a"), plain("b")), asJSON)).Next()
-	first := ok(node.Read(ctx, log, "-1&max_bytes=1")).Next()
-	for _, name := range []string{doc, bare} {
-		ok(node.Create(ctx, name, []byte(update)))
-	}
-	ok(node.Create(ctx, text, []byte(update), wire.Type("text/plain")))
-	settings := `{"message_offsets":true,"yjs":true,"keep_bytes":200}`
-	for _, server := range append(c.Edges(), c.Nodes()...) {
-		if reply, err := node.Client.Do(ctx, http.MethodPatch, "/apps", []byte(settings), wire.Type("application/merge-patch+json")); err != nil || reply.OK() {
-			t.Fatalf("the settings during the upgrade: %v, %v", reply, err)
-		}
-		server.Kill()
-		server.WithBinary(os.Getenv(harness.BinaryVar))
-		server.Restart()
-		server.AwaitReady()
-	}
+	first, second := ok(node.Read(ctx, log, "-1&max_bytes=1")).Next(), ok(node.Read(ctx, log, "-1")).Next()
 	configureBucket(t, node, "/apps", `{"message_offsets":true,"yjs":true}`)
 	harness.Until(t, "the edge knows the settings", func() bool {
 		return strings.Contains(string(ok(edge.Read(ctx, log, "-1")).Body), "offset")
@@ -71,7 +87,7 @@ func TestApplicationSettingsAfterAnUpgrade(t *testing.T) {
 			t.Errorf("%s: %s, want %s", name, got, messages)
 		}
 	}
-	configureBucket(t, node, "/apps", settings)
+	configureBucket(t, node, "/apps", `{"message_offsets":true,"yjs":true,"keep_bytes":200}`)
 	for _, name := range []string{doc, text} {
 		harness.Until(t, name+" is trimmed", func() bool {
 			position, _ := wire.Position(ok(node.Head(ctx, name)).Header.Get("Stream-Retained-Offset"))

@@ -9,7 +9,6 @@ import (
 	"time"
 
 	"ursula/integration/lib/harness"
-	"ursula/integration/lib/testtier"
 	"ursula/integration/lib/wire"
 )
 
@@ -141,40 +140,4 @@ func TestAwarenessSurvivesANode(t *testing.T) {
 	if got, err := v.await("<"); err == nil {
 		t.Errorf("a reader of the deleted document got %q", got)
 	}
-}
-
-// TestAwarenessDuringAnUpgrade upgrades the edge from 0.3 first, and then the nodes. Cursors pass
-// between the servers that know them.
-func TestAwarenessDuringAnUpgrade(t *testing.T) {
-	testtier.In(t, testtier.Releases)
-	harness.Parallel(t)
-	c := Start(t, Config{Edges: 1, Args: []string{"--groups", "2"}, Binary: harness.Release(t, "0.3")})
-	edge := c.Edges()[0]
-	upgrade(edge)
-	expectAt(t, edge, http.MethodPut, sharedDocument, sharedText, http.StatusCreated, http.StatusOK)
-	offset := exchangeCursors(t, "now", edge)
-	expectAt(t, edge, http.MethodDelete, wire.Channel(sharedDocument, cursorChannel), "", http.StatusNoContent)
-
-	// The nodes refuse the edge's awareness subjects, which must not cost it the change feed.
-	created := expectAt(t, edge, http.MethodPut, "live", "", http.StatusCreated, http.StatusOK)
-	tail, err := wire.New(edge.URL()).Follow(t.Context(), "live", created.Next())
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer tail.Close()
-	exchangeCursors(t, offset, edge)
-	if reply, err := wire.NewPatient(c.Node(1).URL()).Append(t.Context(), "live", []byte("news"), wire.Producer("p", 0, 0)...); err != nil || !reply.OK() {
-		t.Fatal(reply, err)
-	}
-	if _, err := (&viewer{at: edge, tail: tail}).await("news"); err != nil {
-		t.Fatal(err)
-	}
-
-	upgrade(c.Node(1))
-	upgrade(c.Node(2))
-	offset = exchangeCursors(t, offset, c.Node(1), c.Node(2))
-	requireSharedText(t, c.All()...)
-	upgrade(c.Node(3))
-	exchangeCursors(t, offset, c.All()...)
-	requireSharedText(t, c.All()...)
 }

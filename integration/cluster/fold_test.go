@@ -6,7 +6,6 @@ import (
 	"encoding/json"
 	"fmt"
 	"net/http"
-	"os"
 	"strings"
 	"testing"
 	"time"
@@ -15,7 +14,6 @@ import (
 	"ursula/integration/lib/harness"
 	"ursula/integration/lib/rebuild"
 	"ursula/integration/lib/s3server"
-	"ursula/integration/lib/testtier"
 	"ursula/integration/lib/wire"
 )
 
@@ -75,19 +73,14 @@ func inSmallPages(t *testing.T, client wire.Patient, stream string) string {
 	return string(array(pages...))
 }
 
-// TestFolds reads a compacted stream from nodes, from an edge, from an edge of release 0.3, from
-// the object store alone, and after a restore.
+// TestFolds reads a compacted stream from nodes, from an edge, from the object store alone, and
+// after a restore.
 func TestFolds(t *testing.T) {
-	testtier.In(t, testtier.Releases)
 	harness.Parallel(t)
 	const name, fork, compacted, retained = "/rooms/a", "/rooms/fork", "Stream-Compacted-Offset", "Stream-Retained-Offset"
-	c := Start(t, Config{Edges: 2, S3: s3server.Start(t), Args: []string{"--groups", "2", "--cold-interval", "1s"}})
-	c.Edges()[1].Kill()
-	c.Edges()[1].WithBinary(harness.Release(t, "0.3"))
-	c.Edges()[1].Restart()
-	c.Edges()[1].AwaitReady()
+	c := Start(t, Config{Edges: 1, S3: s3server.Start(t), Args: []string{"--groups", "2", "--cold-interval", "1s"}})
 	ctx, ok, asJSON := t.Context(), succeeds(t), wire.Type("application/json")
-	node, edge, earlier := wire.NewPatient(c.Node(1).URL()), wire.NewPatient(c.Edges()[0].URL()), wire.NewPatient(c.Edges()[1].URL())
+	node, edge := wire.NewPatient(c.Node(1).URL()), wire.NewPatient(c.Edges()[0].URL())
 	ok(node.Do(ctx, http.MethodPut, "/rooms", nil))
 	configureBucket(t, node, "/rooms", `{"compact_state":true}`)
 	ok(edge.Create(ctx, name, array(updates(0, 1000, 100)), asJSON))
@@ -115,10 +108,8 @@ func TestFolds(t *testing.T) {
 		}
 		events.Close()
 	}
-	for _, reply := range []wire.Reply{ok(edge.Read(ctx, name, head.Header.Get(retained))), ok(earlier.Read(ctx, name, "-1"))} {
-		if string(reply.Body) != history {
-			t.Errorf("the history: %v", reply)
-		}
+	if reply := ok(edge.Read(ctx, name, head.Header.Get(retained))); string(reply.Body) != history {
+		t.Errorf("the history: %v", reply)
 	}
 
 	inside := ok(edge.Read(ctx, name, "-1&max_bytes=1000")).Next()
@@ -135,9 +126,6 @@ func TestFolds(t *testing.T) {
 	}
 	ok(edge.Create(ctx, fork, nil, atTailOf(name), asJSON))
 	rebuild.AwaitCheckpoints(t, node.Client, c.Store.Bucket)
-	if reply, err := earlier.Client.Read(ctx, name, "-1"); err != nil || !reply.Unsure() {
-		t.Errorf("an earlier edge leaves out rows: %v, %v", reply, err)
-	}
 
 	harness.Until(t, "the edge reads from the store", func() bool {
 		const direct = "ursula_edge_direct_reads_total"
@@ -154,35 +142,6 @@ func TestFolds(t *testing.T) {
 	for _, stream := range []string{name, fork} {
 		if got := inSmallPages(t, restored, stream); got != want {
 			t.Errorf("%s after a restore: %.200s", stream, got)
-		}
-	}
-}
-
-// TestFoldsAfterAnUpgrade compacts what release 0.3 has written. The setting is refused until all
-// members are upgraded.
-func TestFoldsAfterAnUpgrade(t *testing.T) {
-	testtier.In(t, testtier.Releases)
-	harness.Parallel(t)
-	const name, settings = "/rooms/a", `{"compact_state":true,"keep_bytes":1000}`
-	c := Start(t, Config{Args: []string{"--groups", "2"}, Binary: harness.Release(t, "0.3")})
-	ctx, ok, client := t.Context(), succeeds(t), wire.NewPatient(c.Node(1).URL())
-	ok(client.Do(ctx, http.MethodPut, "/rooms", nil))
-	ok(client.Create(ctx, name, array(updates(0, 1000, 100)), wire.Type("application/json")))
-	for _, node := range c.Nodes() {
-		reply, err := client.Client.Do(ctx, http.MethodPatch, "/rooms", []byte(settings), wire.Type("application/merge-patch+json"))
-		if err != nil || reply.OK() {
-			t.Fatalf("the setting before the upgrade of node %d: %v, %v", node.ID, reply, err)
-		}
-		node.Kill()
-		node.WithBinary(os.Getenv(harness.BinaryVar))
-		node.Restart()
-		node.AwaitReady()
-	}
-	configureBucket(t, client, "/rooms", settings)
-	awaitHead(t, client, name, "Stream-Compacted-Offset", "Stream-Next-Offset")
-	for _, url := range c.URLs() {
-		if got := inSmallPages(t, wire.NewPatient(url), name); got != string(array(updates(900, 1000, 100))) {
-			t.Errorf("from %s: %.200s", url, got)
 		}
 	}
 }

@@ -10,26 +10,15 @@ import (
 
 	"ursula/integration/lib/harness"
 	"ursula/integration/lib/s3server"
-	"ursula/integration/lib/testtier"
 )
 
 var errNotYet = errors.New("it is not time yet")
 
 // TestARollingUpgradeUnderLoad gives every node another binary, and S3 for its cold objects,
 // while clients write and read through all of them. A supervisor starts what has ended. The
-// first binary is that of a release. In 0.2 the store cannot change during an upgrade.
+// first binary is that of the last release.
 func TestARollingUpgradeUnderLoad(t *testing.T) {
-	t.Parallel()
-	for _, name := range []string{"0.3", "0.4", "0.5"} {
-		t.Run(name, func(t *testing.T) {
-			testtier.In(t, testtier.Releases)
-			rollUnderLoad(t, harness.Release(t, name))
-		})
-	}
-	t.Run("last release", func(t *testing.T) { rollUnderLoad(t, harness.Earlier(t)) })
-}
-
-func rollUnderLoad(t *testing.T, from string) {
+	from := harness.Earlier(t)
 	harness.Parallel(t)
 	args := append(smallFlags(), "--flush-at", "0.01", "--evict-at", "0.02", "--cold", "")
 	c := Start(t, Config{S3: s3server.Start(t), Args: args, Binary: from})

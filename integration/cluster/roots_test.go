@@ -11,7 +11,6 @@ import (
 	"time"
 
 	"ursula/integration/lib/harness"
-	"ursula/integration/lib/testtier"
 	"ursula/integration/lib/wire"
 )
 
@@ -95,44 +94,6 @@ func TestABucketIsAWholeServer(t *testing.T) {
 	answers(t, edge, "GET", workers, "", http.StatusNotFound, "SUBSCRIPTION_NOT_FOUND")
 	answers(t, edge, "POST", workers+"/ack", ack, http.StatusUnauthorized, "TOKEN_INVALID", token)
 	answers(t, edge, "PUT", workers, config, http.StatusTooManyRequests, "max_bytes")
-}
-
-// TestRootsDuringAnUpgrade has a member of release 0.3, which computes other slots for deep paths.
-func TestRootsDuringAnUpgrade(t *testing.T) {
-	testtier.In(t, testtier.Releases)
-	harness.ParallelBusy(t)
-	c := Start(t, Config{Args: smallFlags(), Binary: harness.Release(t, "0.3"), Edges: 1})
-	const config = `{"type":"pull-wake","pattern":"**","wake_stream":"wakes","lease_ttl_ms":600000}`
-	answers(t, c.Node(1).URL(), "PUT", "wakes", "", http.StatusCreated, "")
-	answers(t, c.Node(1).URL(), "PUT", "__ds/subscriptions/s", config, http.StatusCreated, "")
-	answers(t, c.Node(1).URL(), "PUT", "job", "1", http.StatusCreated, "")
-	answers(t, c.Node(1).URL(), "GET", "wakes?offset=-1&live=long-poll", "", http.StatusOK, "wake")
-	ack, token, _ := claimWake(t, c.Node(1).URL(), "__ds/subscriptions/s")
-	answers(t, c.Node(1).URL(), "PUT", "/acme", "", http.StatusCreated, "")
-	answers(t, c.Node(1).URL(), "PUT", "/acme/__ds/old", "1", http.StatusCreated, "")
-	answers(t, c.Node(1).URL(), "PUT", "/acme/run/log", "2", http.StatusCreated, "")
-	keys := answers(t, c.Node(1).URL(), "GET", "__ds/jwks.json", "", http.StatusOK, "kid")
-	// The earlier nodes look for most of these streams in another group than the edge does.
-	for i := range 8 {
-		list := fmt.Sprintf(`{"streams":[{"stream_id":"a/b/%d"}]}`, i)
-		answers(t, c.Edges()[0].URL(), "POST", "/acme/streams?live=sse", list, http.StatusOK, "stream-not-found")
-	}
-	for _, node := range c.Nodes() {
-		upgrade(node)
-		node.AwaitReady()
-		url := c.Node(1).URL()
-		answers(t, url, "GET", acmeRoot+"run/log", "", http.StatusOK, "[2]")
-		answers(t, url, "GET", "/acme/__ds/old", "", http.StatusOK, "[1]")
-		if node != c.Node(3) {
-			answers(t, url, "PUT", acmeRoot+"a/b/c", "", http.StatusServiceUnavailable, "feature version 4")
-			answers(t, url, "PUT", acmeRoot+"__ds/subscriptions/s", config, http.StatusServiceUnavailable, "feature version 4")
-		}
-	}
-	answers(t, c.Node(1).URL(), "PUT", acmeRoot+"a/b/c", "", http.StatusCreated, "")
-	answers(t, c.Node(2).URL(), "PUT", acmeRoot+"__ds/subscriptions/s", config, http.StatusCreated, `"path":"a/b/c"`)
-	answers(t, c.Node(3).URL(), "GET", "/v1/streams/__ds/jwks.json", "", http.StatusOK, string(keys.Body))
-	answers(t, c.Edges()[0].URL(), "POST", "__ds/subscriptions/s/ack", ack, http.StatusOK, "", token)
-	answers(t, c.Node(2).URL(), "POST", acmeRoot+"__ds/subscriptions/s/ack", ack, http.StatusUnauthorized, "TOKEN_INVALID", token)
 }
 
 // TestABucketKeepsItsSubscriptionsInARestore also copies the restored bucket, whose deep paths need

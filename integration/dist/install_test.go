@@ -55,12 +55,12 @@ func startInstalled(t *testing.T, prefix, version string) *harness.Server {
 	return harness.Start(t, harness.Config{Binary: program})
 }
 
-// upgradesSDK runs a program with the SDK of 0.6, installs the SDK from source over that, and runs
-// the program again.
+// upgradesSDK runs a program with the SDK of the last release, installs the SDK from source over
+// that, and runs the program again.
 func upgradesSDK(t *testing.T, server *harness.Server, source, version string) {
 	useLocalRegistry(t)
 	project := t.TempDir()
-	shell(t, project, `echo {} >package.json; cp "$1" .; npm install "$2" yjs loro-crdt`, testdata(t, "follow.mjs"), packSDK(t, harness.Commit("0.6")))
+	shell(t, project, `echo {} >package.json; cp "$1" .; npm install "$2" yjs loro-crdt`, testdata(t, "follow.mjs"), packSDK(t, harness.LastRelease().Commit))
 	shell(t, project, `node follow.mjs "$1"`, server.URL()+"/v1/stream/before")
 
 	shell(t, project, `npm install "$1"; npm ci`, source)

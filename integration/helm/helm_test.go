@@ -111,12 +111,12 @@ func TestSharedSettingsReachTheRolesThatHaveThem(t *testing.T) {
 	}
 }
 
-// TestARunningReleaseIsChanged follows the steps of docs/operate/kubernetes*.md, starting from
-// release 0.3. Throughout, the kubelet fails the test if a node is stopped while another is down.
+// TestARunningReleaseIsChanged follows the steps of docs/operate/kubernetes*.md, starting from the
+// last release. Throughout, the kubelet fails the test if a node is stopped while another is down.
 func TestARunningReleaseIsChanged(t *testing.T) {
 	testtier.In(t, testtier.Helm)
 	harness.ParallelBusy(t)
-	r := installFirstChart(t)
+	r := installLastRelease(t)
 	r.requireService("prod-ursula-0")
 	for _, step := range []struct {
 		name string
@@ -140,8 +140,6 @@ func TestARunningReleaseIsChanged(t *testing.T) {
 
 func switchToOnDeleteAndBack(t *testing.T, r *release) {
 	before := r.awaitRollout()
-	r.requireRefusal("nodes.updateStrategy=OnDelete", `--patch '{"spec": {"updateStrategy": {"rollingUpdate": null}}}'`)
-	r.api.do(t, "PATCH", statefulSet, object{"spec": object{"updateStrategy": object{"rollingUpdate": nil}}}, nil)
 	r.upgrade("nodes.updateStrategy=OnDelete")
 	if output, err := r.api.helm("rollback", "1"); err != nil {
 		t.Fatalf("%v: %s", err, output)

@@ -21,11 +21,7 @@ import (
 	"ursula/integration/lib/wire"
 )
 
-const (
-	// firstChart is the first release with a chart.
-	firstChart  = "0.3"
-	statefulSet = "/apis/apps/v1/namespaces/streams/statefulsets/prod-ursula"
-)
+const statefulSet = "/apis/apps/v1/namespaces/streams/statefulsets/prod-ursula"
 
 // release is an installation of the chart, with running pods.
 type release struct {
@@ -35,9 +31,9 @@ type release struct {
 	streams []string // acknowledged streams; each contains its name
 }
 
-// installFirstChart installs the chart and the program of release 0.3.
-func installFirstChart(t *testing.T) *release {
-	images := map[string]string{"ursula:0.3": harness.Release(t, firstChart), "ursula:new": os.Getenv(harness.BinaryVar)}
+// installLastRelease installs the chart and the program of the last release.
+func installLastRelease(t *testing.T) *release {
+	images := map[string]string{"ursula:last": harness.Earlier(t), "ursula:new": os.Getenv(harness.BinaryVar)}
 	api, c, dir := startAPIServer(t), credentials.New(t), t.TempDir()
 	api.do(t, "POST", "/api/v1/namespaces", object{"metadata": object{"name": "streams", "labels": object{"pod-security.kubernetes.io/enforce": "restricted"}}}, nil)
 	secrets := tlsSecrets(t)
@@ -47,12 +43,12 @@ func installFirstChart(t *testing.T) *release {
 		token: wire.Field{Name: "Authorization", Value: "Bearer " + c.Token},
 	}
 	archive := filepath.Join(dir, "ursula.tgz")
-	git := exec.Command("git", "-C", harness.Path(t), "archive", "--output", archive, "--prefix", "ursula/", harness.Commit(firstChart)+":infra/helm/ursula")
+	git := exec.Command("git", "-C", harness.Path(t), "archive", "--output", archive, "--prefix", "ursula/", harness.LastRelease().Commit+":infra/helm/ursula")
 	if output, err := git.CombinedOutput(); err != nil {
 		t.Fatalf("%v: %s", err, output)
 	}
 	values := write(t, filepath.Join(dir, "values.yaml"), []byte(`
-image: ursula:0.3
+image: ursula:last
 auth: {secret: access, policy: true, urlKey: true}
 settings: {cold-cache: 2000000000, drain-delay: 0s, hot-bytes: 64MiB}
 nodes: {groups: 4, storage: {className: growing}}`))

@@ -16,22 +16,21 @@ import (
 )
 
 // TestNoVersionRangeNarrows compares the ranges of Terraform and of the providers with those of the
-// last two releases. A narrower one would refuse a user's lock file or program.
+// last release. A narrower one would refuse a user's lock file or program.
 func TestNoVersionRangeNarrows(t *testing.T) {
 	t.Parallel()
 	current := ranges(t, source(t))
-	for _, release := range harness.LastReleases(2) {
-		released := ranges(t, harness.Source(t, release.Commit))
-		for key, now := range current {
-			// A new requirement may be like any that the release has for the same program.
-			_, existed := released[key]
-			kept := false
-			for k, then := range released {
-				kept = kept || (k == key || !existed && k.program == key.program) && now.contains(then)
-			}
-			if !kept {
-				t.Errorf("%s refuses versions of %s that release %s accepts", key.dir, key.program, release.Name)
-			}
+	release := harness.LastRelease()
+	released := ranges(t, harness.Source(t, release.Commit))
+	for key, now := range current {
+		// A new requirement may be like any that the release has for the same program.
+		_, existed := released[key]
+		kept := false
+		for k, then := range released {
+			kept = kept || (k == key || !existed && k.program == key.program) && now.contains(then)
+		}
+		if !kept {
+			t.Errorf("%s refuses versions of %s that release %s accepts", key.dir, key.program, release.Name)
 		}
 	}
 }

@@ -29,13 +29,13 @@ func testRehearsal(t *testing.T, w *workspace, aws *account, state []resource) {
 	r.load.Finish()
 }
 
-// TestProductionOverTime deploys the modules and programs of the last release with a lower
-// feature version. Under load, it upgrades both, replaces every machine, and recovers from the loss
+// TestProductionOverTime deploys the modules and programs of the last release.
+// Under load, it upgrades both, replaces every machine, and recovers from the loss
 // of two, all by the manual.
 func TestProductionOverTime(t *testing.T) {
 	testtier.LongOnly(t)
 	t.Parallel()
-	from := harness.LastOutdated().Name
+	from := harness.LastRelease().Name
 	aws, released := newAccount(t), harness.Source(t, from)
 	program := harness.Release(t, from)
 	w := prepare(t, "examples/production", aws.url)
@@ -105,8 +105,6 @@ func (r *rehearsal) crash(m *instance) {
 // upgrade applies today's modules and programs. No machine may end, and the tokens stay.
 func (r *rehearsal) upgrade() {
 	program, tokens := os.Getenv(harness.BinaryVar), r.aws.secret("ursula/tokens")
-	const printFormat = `grep -oP '"version": \K\d+' /var/lib/ursula/node.json`
-	formatBefore := r.instances["a"].run(printFormat)
 	r.w.shell(`find "$1/terraform" -name '*.tf' -delete`, r.w.top)
 	r.w.copyModules()
 	r.w.release("0.10.0", program)
@@ -129,8 +127,6 @@ func (r *rehearsal) upgrade() {
 		for _, unit := range []string{"ursula", "ursula-agent"} {
 			m.await(`cmp "/proc/$(<"/run/$1.pid")/exe" "$2"`, unit, program)
 		}
-		// The format of the data directory rises with the feature version.
-		m.await(`test "$(`+printFormat+`)" -gt "$1"`, formatBefore)
 	}
 	r.awaitHealthy()
 	r.w.settled()

@@ -13,20 +13,16 @@ import (
 	"ursula/integration/lib/wire"
 )
 
-// TestEarlierEdgesServeStoredIdentities puts an edge of each release in front of a cluster whose
-// feature version does not wait for edges. Their reader of the manifest is also that of the Lambda
-// function.
-func TestEarlierEdgesServeStoredIdentities(t *testing.T) {
+// TestEdgesOfTwoBuildsServeStoredIdentities puts an edge of this build and one of the last release
+// in front of a cluster. Their reader of the manifest is also that of the Lambda function.
+func TestEdgesOfTwoBuildsServeStoredIdentities(t *testing.T) {
 	testtier.In(t, testtier.Releases)
 	harness.Parallel(t)
 	type build struct{ bucket, program string }
-	releases := []build{{"/this", ""}}
-	for _, r := range harness.ReleasesFrom(1) {
-		releases = append(releases, build{"/v" + strings.ReplaceAll(r.Name, ".", "-"), harness.Release(t, r.Commit)})
-	}
+	releases := []build{{"/this", ""}, {"/last", harness.Earlier(t)}}
 	c := Start(t, Config{
 		Edges: len(releases), S3: s3server.Start(t),
-		Args: []string{"--groups", "2", "--cold-interval", "1s", "--cold-compress", "off"}, EdgeArgs: []string{"--max-producers", "1"},
+		Args: []string{"--groups", "2", "--cold-interval", "1s"}, EdgeArgs: []string{"--max-producers", "1"},
 	})
 	for i, edge := range c.Edges() {
 		if program := releases[i].program; program != "" {
@@ -116,9 +112,7 @@ func useIdentifiedStream(t *testing.T, node, edge *Node, bucket string) {
 	expect(success, "")(post("b", "p", 0))
 	expect(200, "b")(client.Poll(ctx, name, first.Next()))
 	expect(200, "")(client.Transact(ctx, bucket+"/k", []string{"s"}, []byte("c"), nil))
-	if bucket != "/v0-2" { // release 0.2 ignores If-Match
-		expect(412, "")(post("x", "p", 1, wire.Field{Name: "If-Match", Value: first.Header.Get("ETag")}))
-	}
+	expect(412, "")(post("x", "p", 1, wire.Field{Name: "If-Match", Value: first.Header.Get("ETag")}))
 	for i := range 4 { // so that the manifest has reference rows, and an entry that counts them
 		fork := fmt.Sprint(bucket, "/fork", i)
 		expect(success, "")(client.Create(ctx, fork, nil, wire.ForkOf(name, first.Next(), 0)...))
