@@ -81,12 +81,6 @@ func Root() (string, error) {
 // releasesDir caches the programs of releases, relative to the root of the module.
 const releasesDir = "bin/releases"
 
-// isEarlier reports whether a program is from Earlier or Release. Those open their ports
-// themselves, because not all releases can inherit listeners.
-func isEarlier(program string) bool {
-	return program == os.Getenv(EarlierVar) || strings.HasSuffix(filepath.Dir(program), releasesDir)
-}
-
 // Earlier returns the program from which mixed-version tests start: the one that EarlierVar
 // names, or else LastRelease.
 func Earlier(t testing.TB) string {
@@ -121,8 +115,8 @@ func Release(t testing.TB, revision string) string {
 }
 
 // LockCompiler waits until no other test compiles the source of a release, and returns the function
-// that lets the next one do so. Releases share older dependencies. With an empty build cache,
-// concurrent builds would each compile those, and make the running tests miss their deadlines.
+// that lets the next one do so. With an empty build cache, concurrent builds would each compile the
+// same packages, and make the running tests miss their deadlines.
 func LockCompiler(t testing.TB) func() {
 	t.Helper()
 	file := lock(t, "compiler", 0)
@@ -145,14 +139,7 @@ func buildCommit(root, commit, path string) error {
 	if err := extract(root, commit, source); err != nil {
 		return err
 	}
-	build := []string{"GOGC=400", "go", "build", "-trimpath", "-buildvcs=false", "-ldflags=-s -w"}
-	if commit != LastRelease().Commit {
-		// Without inlining, the compiler takes a third less CPU time. The dependencies keep their
-		// flags, because most are in the build cache. So does the last release, whose packages the
-		// comparison of APIs compiles too.
-		build = append(build, "-gcflags=ursula/...=-l -dwarf=false")
-	}
-	if err := runIn(source, "env", append(build, "-o", built, "./cmd/ursula")...); err != nil {
+	if err := runIn(source, "env", "GOGC=400", "go", "build", "-trimpath", "-buildvcs=false", "-ldflags=-s -w", "-o", built, "./cmd/ursula"); err != nil {
 		return err
 	}
 	return os.Rename(built, path)

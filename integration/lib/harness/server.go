@@ -51,7 +51,7 @@ type Config struct {
 	Nodes  string   // if set, "ursula edge" is started in front of these nodes
 	Output *os.File // if set, receives the server's output, and Server.Output is empty
 
-	// OwnListeners has the server open its ports itself, as earlier builds always do. Otherwise it
+	// OwnListeners has the server open its ports itself. Otherwise it
 	// inherits them, and they accept connections from its launch to its exit.
 	OwnListeners bool
 }
@@ -158,7 +158,7 @@ func (s *Server) relaunch() error {
 	cmd := exec.Command(cmp.Or(s.config.Binary, os.Getenv(BinaryVar)), s.args()...)
 	cmd.Env = environment(append(s.defaults(), s.config.Env...))
 	var sockets []*net.TCPListener
-	if !s.config.OwnListeners && !isEarlier(cmd.Args[0]) {
+	if !s.config.OwnListeners {
 		if sockets, err = activate(cmd, s.inherited()); err != nil {
 			return err
 		}
