@@ -27,8 +27,8 @@
 // # Clusters
 //
 // testdata/clusters has stopped clusters of each feature version, as cluster.Save writes them, with
-// answers.json. They have two folders of streams, and more groups than those use. In each
-// RELEASE-disk, a group has never had a command.
+// answers.json. They have two folders of streams, and more groups than those use. Unless they were
+// split, the idle groups are still at feature version 0.
 //
 //	RELEASE-disk    three nodes without S3, with Raft snapshots. They were killed, one of them
 //	                before the second folder was written
