@@ -20,6 +20,11 @@ const UpgradeAdvice = "upgrade the cluster to release 0.10 first, or stop all se
 //   - once all run a program that supports the version, each records it in its data directory;
 //   - once all have recorded the version, none can be rolled back, and each proceeds.
 func DecideUpgrade(self Hello, answers map[string]Hello) Decision {
+	if self.Unrecorded && self.List == nil && len(self.InitialMembers) == 0 && len(self.others()) == 0 {
+		// The first member of a cluster that has grown may still list only itself.
+		return waiting("this node has no member list, so it cannot tell whether all members run release 0.10 or later: " +
+			"list them in --peers, or start it once with its earlier release")
+	}
 	var silent, outdated, unrecorded []string
 	if !self.upgraded() {
 		for _, p := range self.JoinedPeers() {

@@ -50,6 +50,10 @@ func TestAMemberWaitsUntilAllHaveRecordedTheOldestFeatureVersion(t *testing.T) {
 			with(one, unrecorded), []membership.Hello{with(two, earlier)},
 			membership.Wait, "an earlier release runs on node 2; no answer from node 3",
 		},
+		"no list and no peers": {
+			with(with(with(part("1", nil), uncached), unrecorded), func(h *membership.Hello) { h.Peers = nil }), nil,
+			membership.Wait, "--peers",
+		},
 		"a leaving member counts":  {part("1", list(t, belowOldest, leaving)), []membership.Hello{two}, membership.Wait, "node 3"},
 		"an expected one does not": {part("1", list(t, belowOldest, added)), []membership.Hello{two, three}, membership.Proceed, ""},
 		"another disk does not answer for a member": {
