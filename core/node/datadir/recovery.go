@@ -69,7 +69,7 @@ func checkMigrated(files vfs.FS, dir string) error {
 	pending, err := migrate.Pending(files, dir)
 	if pending {
 		return fmt.Errorf("%s is of release 0.1, or its migration was interrupted: "+
-			"start ursula serve on it, or on a copy, until the log says that it is migrated", dir)
+			"start ursula serve on it, or on a copy, without --cluster-listen and --peers, until the log says that it is migrated", dir)
 	}
 	return err
 }
