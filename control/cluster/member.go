@@ -210,10 +210,14 @@ func (d directory) Describe() membership.Hello {
 	if identity := d.store.Load(); identity != nil {
 		store = identity.Known()
 	}
+	upgrade := membership.Recorded
+	if id.FeatureVersion() < feature.Oldest {
+		upgrade = membership.Supported
+	}
 	return membership.Hello{
 		Node: id.NodeID, Disk: id.Disk, Cluster: id.Cluster, Groups: id.Groups, Empty: !id.Begun,
-		Unrecorded: id.FeatureVersion() < feature.Oldest,
-		Origin:     membership.Origin{Store: store.Store, Epoch: store.Epoch, Parent: store.Parent},
+		Upgrade: upgrade,
+		Origin:  membership.Origin{Store: store.Store, Epoch: store.Epoch, Parent: store.Parent},
 	}
 }
 

@@ -32,7 +32,7 @@ func TestGoldenFilesAreStillRead(t *testing.T) {
 	}
 
 	h := part("1", r)
-	h.Traits = membership.Traits{}
+	h.Traits, h.Upgrade = membership.Traits{}, ""
 	for i := range h.InitialMembers {
 		h.InitialMembers[i].Traits = membership.Traits{}
 	}

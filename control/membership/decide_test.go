@@ -28,7 +28,7 @@ func empty(id string, peers ...string) membership.Hello {
 func part(id string, list *membership.List) membership.Hello {
 	h := empty(id, "1", "2", "3")
 	h.Empty, h.InitialMembers, h.List = false, initialMembers("1", "2", "3"), list
-	h.Cluster = membership.ClusterID(h.InitialMembers)
+	h.Cluster, h.Upgrade = membership.ClusterID(h.InitialMembers), membership.Recorded
 	return h
 }
 

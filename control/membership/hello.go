@@ -35,8 +35,8 @@ type Hello struct {
 	Groups  int    `json:"groups"` // group count of its cluster, or of one it would bootstrap
 	Empty   bool   `json:"empty"`  // the node's directory has never held a stream
 	Traits
-	// Unrecorded is true while the node's directory records a feature version below feature.Oldest.
-	Unrecorded bool `json:"unrecorded,omitempty"`
+	// Upgrade says whether the node's directory records feature.Oldest. See DecideUpgrade.
+	Upgrade UpgradePhase `json:"upgrade,omitempty"`
 
 	Peers []Peer `json:"peers,omitempty"` // peers given at startup
 	// InitialMembers lists the initial members of the node's cluster, if the node is one of them.

@@ -11,18 +11,28 @@ import (
 const UpgradeAdvice = "upgrade the cluster to release 0.10 first, or stop all servers and start them with this release; " +
 	"see docs/operate/upgrading.md"
 
+// UpgradePhase is how far a node has got with feature.Oldest. It is "" on a node of release 0.10 or
+// earlier, which does not tell whether it could still be rolled back.
+type UpgradePhase string
+
+// The phases of an upgrade.
+const (
+	Supported UpgradePhase = "supported" // the directory records a lower version
+	Recorded  UpgradePhase = "recorded"  // releases without the version refuse the directory
+)
+
 // DecideUpgrade chooses the next action of a member that is about to open its groups: Wait, Record
 // or Proceed. answers has the hellos of self.JoinedPeers, as far as they have answered.
 //
 // This build uses the features of feature.Oldest without asking the other members. So a member of
 // an older cluster proceeds only after two phases, which each need all members, because a group can
 // have a quorum on any of them:
-//   - once all run a program that supports the version, each records it in its data directory;
+//   - once all run this release or a later one, each records it in its data directory;
 //   - once all have recorded the version, none can be rolled back, and each proceeds.
 func DecideUpgrade(self Hello, answers map[string]Hello) Decision {
-	if self.Unrecorded && self.List == nil && len(self.InitialMembers) == 0 && len(self.others()) == 0 {
+	if self.Upgrade != Recorded && self.List == nil && len(self.InitialMembers) == 0 && len(self.others()) == 0 {
 		// The first member of a cluster that has grown may still list only itself.
-		return waiting("this node has no member list, so it cannot tell whether all members run release 0.10 or later: " +
+		return waiting("this node has no member list, so it cannot tell whether all members run this release: " +
 			"list them in --peers, or start it once with its earlier release")
 	}
 	var silent, outdated, unrecorded []string
@@ -31,18 +41,18 @@ func DecideUpgrade(self Hello, answers map[string]Hello) Decision {
 			switch a, answered := answers[p.ID]; {
 			case !answered || p.Disk != "" && a.Disk != p.Disk:
 				silent = append(silent, p.ID)
-			case a.FeatureVersion < feature.Oldest:
+			case a.Upgrade == "":
 				outdated = append(outdated, p.ID)
-			case a.Unrecorded:
+			case a.Upgrade != Recorded:
 				unrecorded = append(unrecorded, p.ID)
 			}
 		}
 	}
 	switch {
 	case len(silent)+len(outdated) > 0:
-		return waiting("the cluster has not reached feature version %d, so all members must run release 0.10 or later (%s): %s",
+		return waiting("the cluster has not reached feature version %d, so all members must run this release (%s): %s",
 			feature.Oldest, awaited(silent, outdated), UpgradeAdvice)
-	case self.Unrecorded:
+	case self.Upgrade != Recorded:
 		return Decision{Do: Record, Reason: fmt.Sprintf("recording feature version %d", feature.Oldest)}
 	case len(unrecorded) > 0:
 		return waiting("waiting for %s to record feature version %d", nodes(unrecorded), feature.Oldest)
@@ -58,7 +68,7 @@ func (h Hello) upgraded() bool {
 	case len(h.InitialMembers) > 0:
 		return InitialFeatureVersion(h.InitialMembers) >= feature.Oldest
 	}
-	return !h.Unrecorded // the cached member list was deleted
+	return h.Upgrade == Recorded // the cached member list was deleted
 }
 
 // JoinedPeers returns the other members that may have a replica, including those that leave. If the

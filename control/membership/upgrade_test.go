@@ -24,13 +24,13 @@ func TestAMemberWaitsUntilAllHaveRecordedTheOldestFeatureVersion(t *testing.T) {
 		return l.Add(membership.Peer{ID: "4", Address: "host-4:1"}, now)
 	}
 	leaving := func(l membership.List) (membership.List, error) { return l.Remove("3", now) }
-	unrecorded := func(h *membership.Hello) { h.Unrecorded = true }
-	earlier := func(h *membership.Hello) { h.FeatureVersion = feature.Oldest - 1 }
+	unrecorded := func(h *membership.Hello) { h.Upgrade = membership.Supported }
+	earlier := func(h *membership.Hello) { h.Upgrade = "" } // even if it supports the version
 	uncached := func(h *membership.Hello) { h.InitialMembers = nil }
 	old := list(t, belowOldest)
 	one, two, three := part("1", old), part("2", old), part("3", old)
 	agents := with(part("1", nil), func(h *membership.Hello) {
-		h.Unrecorded, h.InitialMembers = true, []membership.InitialMember{{ID: "1", Disk: "disk-1"}}
+		h.Upgrade, h.InitialMembers = membership.Supported, []membership.InitialMember{{ID: "1", Disk: "disk-1"}}
 	})
 
 	for name, c := range map[string]struct {
@@ -83,10 +83,10 @@ func TestNoMemberProceedsBesideOneThatCanBeRolledBack(t *testing.T) {
 		recorded, rolledBack := map[string]bool{}, map[string]bool{}
 		hello := func(id string) membership.Hello {
 			h := part(id, old)
-			if rolledBack[id] { // an earlier release does not send Unrecorded
-				h.FeatureVersion = feature.Oldest - 1
-			} else {
-				h.Unrecorded = !recorded[id]
+			if rolledBack[id] {
+				h.Upgrade = ""
+			} else if !recorded[id] {
+				h.Upgrade = membership.Supported
 			}
 			return h
 		}

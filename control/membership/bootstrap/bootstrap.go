@@ -28,7 +28,7 @@ import (
 // Directory is the data directory of this node.
 type Directory interface {
 	// Describe returns the node id, data directory id, cluster and number of groups, whether the
-	// directory is empty, and whether it has yet to record feature.Oldest.
+	// directory is empty, and its phase of the upgrade.
 	Describe() membership.Hello
 	// Form persists the cluster that the directory belongs to. voters are the initial members; nil
 	// on a node that joins later.

@@ -57,7 +57,9 @@ func (n *node) Describe() membership.Hello {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	self := n.self
-	self.Unrecorded = n.recorded < feature.Oldest
+	if self.Upgrade = membership.Recorded; n.recorded < feature.Oldest {
+		self.Upgrade = membership.Supported
+	}
 	return self
 }
 

@@ -35,7 +35,7 @@ func TestAnOlderClusterStartsWhenAllCurrentMembersRun(t *testing.T) {
 		two, four := w.oldMember(t, "2", 5, "1", "2", "4"), w.oldMember(t, "4", 5, "1", "2", "4")
 		first, second := one.start(t, "1", "2", "3"), two.start(t, "1", "2", "3")
 		time.Sleep(time.Minute)
-		if !one.Describe().Unrecorded || !two.Describe().Unrecorded || len(first)+len(second) > 0 {
+		if one.Describe().Upgrade == membership.Recorded || two.Describe().Upgrade == membership.Recorded || len(first)+len(second) > 0 {
 			t.Fatal("a member has recorded the version or proceeded without node 4")
 		}
 		want(t, four.start(t, "1"))
