@@ -78,6 +78,8 @@ func upgradesSDK(t *testing.T, server *harness.Server, source, version string) {
 func packSDK(t *testing.T, commit string) string {
 	dir := t.TempDir()
 	shell(t, harness.Path(t), `git cat-file -e "$1" || git fetch --no-tags origin "$1"; git archive "$1:edge/sdk" | tar -x -C "$2"`, commit, dir)
+	// The local registry has only today's version of each dependency.
+	shell(t, dir, `npm pkg set --json "dependencies=$(node --print 'JSON.stringify(require(process.argv[1]).dependencies)' "$1")"`, harness.Path(t, "edge", "sdk", "package.json"))
 	shell(t, dir, `ln -s "$1" node_modules; node_modules/.bin/tsc --noCheck --declaration false; npm pack --ignore-scripts`, sdkModules(t))
 	return filepath.Join(dir, shell(t, dir, "ls *.tgz"))
 }
