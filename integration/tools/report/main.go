@@ -49,8 +49,7 @@ func expected(message string) bool {
 		"`make sim-replay` runs", // it needs the overlay
 		// This target takes most of an hour, and measures the simulation, not the product.
 		"`make sim-mutants` runs",
-		"runs in `make gate`",       // too slow for .ci/run
-		"needs a server newer than", // the SDK against release 0.3: they run against this build
+		"runs in `make gate`", // too slow for .ci/run
 	}, func(start string) bool { return strings.HasPrefix(message, start) })
 }
 
