@@ -89,7 +89,10 @@ func TestKeysOfTheFileIgnoreCase(t *testing.T) {
 	}
 }
 
-func TestARemovedVariableIsRefused(t *testing.T) {
+func TestARemovedSettingNamesItsReplacement(t *testing.T) {
+	if _, err := load(t, "--config", file(t, "shed-at = 0.6")); err == nil || !strings.Contains(err.Error(), "evict-at") {
+		t.Errorf("a file with the key: got %v, want an error that names evict-at", err)
+	}
 	t.Setenv(removedVariable, "0.6")
 	if l, err := load(t); err == nil || !strings.Contains(err.Error(), "URSULA_EVICT_AT") || len(l.Warnings) > 0 {
 		t.Errorf("%v, with the warnings %q", err, l.Warnings)

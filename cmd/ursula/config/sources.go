@@ -115,6 +115,10 @@ func refuseUnknown(path string, names []string) error {
 			problems = append(problems, fmt.Errorf("%s has further unknown keys", path))
 			break
 		}
+		if name == removedKey {
+			problems = append(problems, fmt.Errorf("%s: the setting %s was removed; use evict-at", path, name))
+			continue
+		}
 		problems = append(problems, fmt.Errorf("%s: unknown key %q; the nearest known key is %s", path, name, nearest(name, known)))
 	}
 	return errors.Join(problems...)
@@ -130,6 +134,9 @@ func keyNames() (names []string) {
 // removedVariable is refused. Other unknown variables get only a warning, because the environment
 // is shared with other programs.
 const removedVariable = "URSULA_SHED_AT"
+
+// removedKey has its own message, because the nearest known key is another setting.
+const removedKey = "shed-at"
 
 func refuseRemovedVariable() error {
 	if os.Getenv(removedVariable) != "" {
