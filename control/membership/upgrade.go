@@ -11,6 +11,10 @@ import (
 const UpgradeAdvice = "upgrade the cluster to release 0.10 first, or stop all servers and start them with this release; " +
 	"see docs/operate/upgrading.md"
 
+// goneAdvice is for a member that waits only for silent ones.
+const goneAdvice = "if a member is gone for good, return to the earlier release and remove it, or recover the cluster; " +
+	"see docs/operate/upgrading.md"
+
 // UpgradePhase is how far a node has got with feature.Oldest. It is "" on a node of release 0.10 or
 // earlier, which does not tell whether it could still be rolled back.
 type UpgradePhase string
@@ -50,8 +54,12 @@ func DecideUpgrade(self Hello, answers map[string]Hello) Decision {
 	}
 	switch {
 	case len(silent)+len(outdated) > 0:
+		advice := UpgradeAdvice
+		if len(outdated) == 0 {
+			advice = goneAdvice
+		}
 		return waiting("the cluster has not reached feature version %d, so all members must run this release (%s): %s",
-			feature.Oldest, awaited(silent, outdated), UpgradeAdvice)
+			feature.Oldest, awaited(silent, outdated), advice)
 	case self.Upgrade != Recorded:
 		return Decision{Do: Record, Reason: fmt.Sprintf("recording feature version %d", feature.Oldest)}
 	case len(unrecorded) > 0:

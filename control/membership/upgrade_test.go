@@ -45,7 +45,7 @@ func TestAMemberWaitsUntilAllHaveRecordedTheOldestFeatureVersion(t *testing.T) {
 		"an agent has founded the cluster":  {agents, nil, membership.Record, ""},
 		"members.json was deleted":          {with(part("1", nil), uncached), nil, membership.Proceed, ""},
 		"an old directory without it":       {with(with(part("1", nil), uncached), unrecorded), nil, membership.Wait, "no answer from nodes 2, 3"},
-		"a majority is not enough":          {with(one, unrecorded), []membership.Hello{two}, membership.Wait, "no answer from node 3"},
+		"a majority is not enough":          {with(one, unrecorded), []membership.Hello{two}, membership.Wait, "(no answer from node 3): if a member is gone"},
 		"both kinds are named": {
 			with(one, unrecorded), []membership.Hello{with(two, earlier)},
 			membership.Wait, "an earlier release runs on node 2; no answer from node 3",
