@@ -130,8 +130,17 @@ func claimStandalone(o *Options, seed *datadir.Seed) (*datadir.Directory, error)
 		Logger: o.Logger,
 		Seed:   seed,
 	})
-	if err != nil || d.Formed() {
-		return d, err
+	if err != nil {
+		return nil, err
+	}
+	// A standalone start would record feature.Oldest without asking the other members. Their
+	// release could then not run this one any more.
+	if known := d.Identity(); known.Cluster != "" && known.FeatureVersion() < feature.Oldest {
+		return nil, errors.Join(fmt.Errorf("%w: it belongs to a member of cluster %s: start it with --cluster-listen and --peers",
+			datadir.ErrMismatch, known.Cluster), d.Close())
+	}
+	if d.Formed() {
+		return d, nil
 	}
 	if err := d.Form("", cmp.Or(o.Groups, datadir.DefaultGroups()), []string{id}); err != nil {
 		return nil, errors.Join(err, d.Close())

@@ -33,6 +33,14 @@ func TestAnOlderClusterWaitsForAllMembers(t *testing.T) {
 			}
 			waiting.Terminate()
 			waiting.Wait(t.Context())
+			if name != "0.1-disk" { // that start migrates, for a recovery
+				c.Configure(waiting.ID, nil)
+				waiting.RelaunchRefused()
+				if waiting.Wait(t.Context()); !strings.Contains(waiting.LastOutput(), "belongs to a member of cluster") {
+					t.Errorf("a standalone start printed %s, want a refusal", waiting.LastOutput())
+				}
+				c.Configure(waiting.ID, []int{1, 2})
+			}
 			after := filesIn(t, waiting.Dir())
 			maps.DeleteFunc(after, func(file, content string) bool { return before[file] == content })
 			if len(after) > 0 {
