@@ -91,7 +91,7 @@ func (v View) RolloutBlocked(from string) string {
 		if i := slices.IndexFunc(v.Groups, func(g Group) bool { return v.needs(g, m.ID) }); i >= 0 {
 			g := v.Groups[i]
 			var why strings.Builder
-			why.WriteString(fmt.Sprintf("group %d would have no quorum while node %s restarts", g.ID, m.ID))
+			fmt.Fprintf(&why, "group %d would have no quorum while node %s restarts", g.ID, m.ID)
 			for _, id := range without(g.Voters, m.ID) {
 				if g.LeaderReported && !v.dependable(g, id) {
 					why.WriteString("; it cannot depend on node " + id)

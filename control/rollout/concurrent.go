@@ -35,7 +35,7 @@ func (q *queue) admit(v Verdict, s admin.Status, id string) Verdict {
 	var seen strings.Builder
 	for _, other := range ids {
 		m, _ := s.Member(other)
-		seen.WriteString(fmt.Sprintln(other, m.Leads))
+		fmt.Fprintln(&seen, other, m.Leads)
 	}
 	if seen.String() != q.seen {
 		q.seen, q.since = seen.String(), time.Now()

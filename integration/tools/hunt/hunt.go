@@ -72,7 +72,7 @@ func (h *hunt) runStep(s step) (passed bool, err error) {
 		return false, err
 	}
 	var find strings.Builder
-	find.WriteString(fmt.Sprintf("FAIL %s, see %s\n", s.name, log.Name()))
+	fmt.Fprintf(&find, "FAIL %s, see %s\n", s.name, log.Name())
 	for _, rerun := range reruns(string(output), command) {
 		find.WriteString("    " + rerun + "\n")
 	}

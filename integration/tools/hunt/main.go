@@ -49,7 +49,7 @@ func selectSteps(all []step, pattern string, duration time.Duration) ([]step, er
 	}
 	var list strings.Builder
 	for _, s := range all {
-		list.WriteString(fmt.Sprintf("\n  %-13s %3.0f min", s.name, s.expected.Minutes()))
+		fmt.Fprintf(&list, "\n  %-13s %3.0f min", s.name, s.expected.Minutes())
 	}
 	return nil, fmt.Errorf("no step matches %q and fits into %v. The steps are:%s", pattern, duration, list.String())
 }

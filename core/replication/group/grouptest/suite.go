@@ -87,7 +87,7 @@ func concurrentAppends(t *testing.T, e group.Engine, _ *Recorder) {
 	wg.Wait()
 	var want strings.Builder
 	for i := range each {
-		want.WriteString(fmt.Sprintf("%d;", i))
+		fmt.Fprintf(&want, "%d;", i)
 	}
 	for w := range writers {
 		if got := Content(t, e, stream.Name(fmt.Sprintf("v1/w%d", w))); got != want.String() {
@@ -120,7 +120,7 @@ func events(t *testing.T, e group.Engine, observer *Recorder) {
 	seen, _ := observer.Seen()
 	var got strings.Builder
 	for _, event := range seen {
-		got.WriteString(fmt.Sprintf("[%d,%d) %q closed=%v gone=%v\n", event.From, event.To, event.Data, event.Closed, event.Gone))
+		fmt.Fprintf(&got, "[%d,%d) %q closed=%v gone=%v\n", event.From, event.To, event.Data, event.Closed, event.Gone)
 	}
 	want := `[0,0) "" closed=false gone=false
 [0,3) "one" closed=false gone=false
