@@ -351,7 +351,7 @@ folder=${1:-.}
 for tool in terraform aws curl; do
     command -v "$tool" >/dev/null || die "$tool is not on the PATH: docs/operate/aws.md#tools-and-permissions"
 done
-ursula=$(find_ursula) || die "There is no ursula of release 0.7 or later in the checkout or on the PATH: run make build."
+ursula=$(find_ursula) || die "There is no ursula in the checkout or on the PATH: run make build."
 settings=$(terraform -chdir="$folder" output -raw check_settings)
 name=$(setting name) region=$(setting region) endpoint=$(setting endpoint) nodes=$(setting nodes)
 [[ -n $name && -n $region && -n $endpoint && -n $nodes ]] ||

@@ -25,8 +25,7 @@ machine() {
 }
 
 # The conditions are awk rules that print what stands in the way, given the output of `ursula ctl cluster status --groups`.
-# They also hold for nodes up to 0.6, which say "healthy" while a wanted node is absent. They are sent as part of a quoted
-# string, so they contain no double quote or backslash.
+# They are sent as part of a quoted string, so they contain no double quote or backslash.
 
 # A member that is slow or low on space still votes, and a new machine may be its cure. One that is behind or full has another line.
 curable='/^not healthy: node [^ ]+: it is (slow:|under disk pressure, but stores entries)/ { next }'

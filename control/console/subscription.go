@@ -94,7 +94,7 @@ func (d *subscriptionDetails) pending(s selection, now time.Time) g.Node {
 	case len(all) == 0 && d.Backlog != nil && d.Backlog.Streams == 0:
 		return notice("No stream is pending")
 	case len(all) == 0:
-		return notice("The pending streams are not known", h.P(plain("The server could not read their tails, or runs a release before 0.6.")))
+		return notice("The pending streams are not known", h.P(plain("The server could not read their tails.")))
 	}
 	slices.SortFunc(all, func(a, b linkedStream) int { return cmp.Or(a.Since.Compare(b.Since), cmp.Compare(a.Path, b.Path)) })
 	held := d.Holder != ""

@@ -126,8 +126,7 @@ groups:
           summary: "The memory for recent bytes of {{ $labels.instance }} is 90% full; when it is full, appends get 503."
           runbook: docs/operate/troubleshooting.md#appends-get-503-and-the-disk-has-room
       - alert: UrsulaReplicaLags
-        # Releases up to 0.6 have only the second metric.
-        expr: min_over_time(ursula_replicas_behind[10m]) > 0 or min_over_time(ursula_replica_lag[10m]) > 1000
+        expr: min_over_time(ursula_replicas_behind[10m]) > 0
         for: 5m
         labels: {severity: ticket}
         annotations:

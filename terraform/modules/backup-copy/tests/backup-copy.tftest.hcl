@@ -36,7 +36,7 @@ run "no_age_limit_by_default" {
 
   assert {
     condition     = !strcontains(aws_ecs_task_definition.this.container_definitions, "--max-age")
-    error_message = "An image of release 0.9 lacks the flag."
+    error_message = "Without max_age, the task has no --max-age."
   }
 }
 
