@@ -23,6 +23,10 @@ import (
 func TestAChildIsDurableBeforeItsSplitEnds(t *testing.T) {
 	onTrio(t, withOneGroup, func(t *testing.T, c *trio) {
 		p, folder := c.peers[0], datadir.GroupPath("data", 1)
+		// A group's first snapshot syncs the folder of all groups, so the parent has one already.
+		if err := p.groups.Get(0).Engine.Compact(t.Context()); err != nil {
+			t.Fatal(err)
+		}
 		var synced atomic.Bool
 		p.disk.Observe(func(op faultfs.Op, name string) {
 			if op == faultfs.OpSyncDir && name == "data/groups" {
