@@ -12,11 +12,11 @@ import (
 	"ursula/core/node/replica"
 	"ursula/core/objstore/dirstore"
 	"ursula/core/objstore/observed"
-	"ursula/core/routing"
 	"ursula/core/storage/vfs/faultfs"
 	"ursula/core/store"
 	"ursula/core/store/storetest"
 	"ursula/core/stream"
+	"ursula/core/stream/slot"
 )
 
 // The tests run in bubbles: what runs in the background is awaited with
@@ -213,9 +213,9 @@ func wantContent(t *testing.T, n *Node, name stream.Name, want string) {
 
 // inGroup returns a name with the prefix that lies in a group, before any split.
 func inGroup(n *Node, group uint32, prefix string) stream.Name {
-	slots := routing.NewMap(uint32(n.groups.Map().Initial()))
+	slots := slot.First(uint32(n.groups.Map().Initial()), group)
 	for i := 0; ; i++ {
-		if name := stream.Name(fmt.Sprintf("v1/%s%d", prefix, i)); slots.Group(name) == group {
+		if name := stream.Name(fmt.Sprintf("v1/%s%d", prefix, i)); slots.HasKey(name.Affinity()) {
 			return name
 		}
 	}
