@@ -10,6 +10,7 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"slices"
 	"strings"
 	"sync"
 	"sync/atomic"
@@ -202,7 +203,7 @@ func pythonCommand(t *testing.T, args ...string) *exec.Cmd {
 		t.Fatalf("the Python client is not installed: run `make python-modules`")
 	}
 	cmd := exec.CommandContext(t.Context(), "python3", args...)
-	cmd.Env = append(os.Environ(), "PYTHONPATH="+pythonModules+":"+pythonPackage, "PYTHONDONTWRITEBYTECODE=1")
+	cmd.Env = slices.Concat(os.Environ(), harness.PythonCache(t), []string{"PYTHONPATH=" + pythonModules + ":" + pythonPackage})
 	return cmd
 }
 

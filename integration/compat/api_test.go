@@ -106,7 +106,7 @@ func goChanges(t *testing.T, old, current string) []string {
 
 func pythonChanges(t *testing.T, old, current string) []string {
 	const source = "edge/python/src"
-	env := []string{"PYTHONPATH=" + harness.Path(t, "bin/python-lint"), "PYTHONDONTWRITEBYTECODE=1"}
+	env := append(harness.PythonCache(t), "PYTHONPATH="+harness.Path(t, "bin/python-lint"))
 	return outputOf(t, "api", env, "python3", "python.py", filepath.Join(old, source), filepath.Join(current, source))
 }
 

@@ -9,6 +9,7 @@ import (
 	"io"
 	"os"
 	"os/exec"
+	"slices"
 	"strings"
 	"sync"
 	"testing"
@@ -94,7 +95,7 @@ func program(name string, args ...string) func(*testing.T, []string) driver {
 		ctx, stop := context.WithCancel(t.Context())
 		p, cmd := &process{stop: stop}, exec.CommandContext(ctx, name, args...)
 		modules := harness.Path(t, "integration/client/python_modules") + ":" + harness.Path(t, "edge/python/src")
-		cmd.Env = withoutProxies(append(environment, "PYTHONPATH="+modules, "PYTHONDONTWRITEBYTECODE=1"))
+		cmd.Env = withoutProxies(slices.Concat(environment, harness.PythonCache(t), []string{"PYTHONPATH=" + modules}))
 		cmd.Stderr = &p.transcript
 		input, _ := cmd.StdinPipe() // fails only after Start
 		output, _ := cmd.StdoutPipe()
