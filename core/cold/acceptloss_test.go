@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"ursula/core/cold/coldobject"
+	"ursula/integration/lib/testtier"
 )
 
 // outdateCopy moves a stream of the last group to a new object. It returns the key of the old one,
@@ -47,6 +48,7 @@ func (w *world) restartOnOutdatedCopy(t *testing.T, split bool) (string, *emptyF
 // The command times out while a former store is silent. That store later answers, but lacks the
 // object.
 func TestGateAcceptsNoLossForAnAbandonedScrub(t *testing.T) {
+	testtier.Large(t)
 	inWorlds(t, []string{"own bytes", "child's bytes", "plain scrub follows"}, func(t *testing.T, w *world, variant string) {
 		defer w.beat(t)()
 		key, store := w.restartOnOutdatedCopy(t, variant == "child's bytes")
@@ -96,6 +98,7 @@ func TestGateForgetsAnAcceptedLossWithItsTerm(t *testing.T) {
 // A plain scrub hangs, and the operator starts and interrupts one that accepts losses. The first
 // command keeps polling.
 func TestGateAcceptsNoLossForAnEarlierScrub(t *testing.T) {
+	testtier.Large(t)
 	inWorlds(t, []string{"own bytes", "child's bytes"}, func(t *testing.T, w *world, variant string) {
 		defer w.beat(t)()
 		key, store := w.restartOnOutdatedCopy(t, variant == "child's bytes")

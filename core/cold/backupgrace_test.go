@@ -7,6 +7,7 @@ import (
 
 	"ursula/core/cold"
 	"ursula/core/cold/manifest"
+	"ursula/integration/lib/testtier"
 )
 
 // rotate makes backups for the given time, and deletes each when the next one is written.
@@ -42,6 +43,7 @@ func TestFrequentBackupsDoNotStopDeletions(t *testing.T) {
 }
 
 func TestObjectsOutliveTheirBackupByTheGracePeriod(t *testing.T) {
+	testtier.Large(t)
 	cases := []string{"read", "unread", "only in the store", "election before", "election after", "split", "scrub"}
 	inWorlds(t, cases, func(t *testing.T, w *world, c string) {
 		defer w.beat(t)()

@@ -100,6 +100,7 @@ func TestRotatingBackupsReleaseDeletedStreams(t *testing.T) {
 // While a store moves, parts of a backup may arrive late. A part that is not there must not count
 // as one that needs nothing.
 func TestABackupThatCannotBeReadKeepsItsObjects(t *testing.T) {
+	testtier.Large(t)
 	synctest.Test(t, func(t *testing.T) {
 		w := newWorld(t)
 		defer func() { w.stop() }()

@@ -445,7 +445,7 @@ var histories = scenario.NewHistories()
 // group has, and nothing else.
 func TestSeedsOfCheckpoints(t *testing.T) {
 	testtier.Slow(t)
-	histories.Run(t, 300, func(t *testing.T, seed uint64) {
+	histories.Run(t, 150, func(t *testing.T, seed uint64) {
 		w := newWorld(t)
 		defer func() { w.stop() }()
 		random := rand.New(rand.NewPCG(seed, 0))

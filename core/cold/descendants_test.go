@@ -11,6 +11,7 @@ import (
 	"ursula/core/cold"
 	"ursula/core/cold/coldobject"
 	"ursula/core/stream"
+	"ursula/integration/lib/testtier"
 )
 
 // askChild implements cold.Options.AskChild.
@@ -49,6 +50,7 @@ func (w *world) returnShared(t *testing.T, splits int) (key string) {
 }
 
 func TestDamageOfARemoteDescendantProtects(t *testing.T) {
+	testtier.Large(t)
 	inWorlds(t, []string{"loss accepted", "repaired", "grandchild"}, func(t *testing.T, w *world, variant string) {
 		defer w.beat(t)()
 		splits := 1

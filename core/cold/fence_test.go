@@ -6,10 +6,12 @@ import (
 	"time"
 
 	"ursula/core/stream"
+	"ursula/integration/lib/testtier"
 )
 
 // An object whose commit was lost stays unknown to the state, and its leader may lead for months.
 func TestAnOrphanOfThePresentTermLeaves(t *testing.T) {
+	testtier.Large(t)
 	synctest.Test(t, func(t *testing.T) {
 		w := newWorld(t)
 		defer func() { w.stop() }()

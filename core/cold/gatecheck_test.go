@@ -18,6 +18,7 @@ import (
 	"ursula/core/cold/manifest"
 	"ursula/core/objstore"
 	"ursula/core/stream"
+	"ursula/integration/lib/testtier"
 )
 
 // inWorlds runs a test in a new world for each variant.
@@ -299,6 +300,7 @@ func TestGateCountsOnlyCompleteBackups(t *testing.T) {
 }
 
 func TestGateChecksAnIdleGroup(t *testing.T) {
+	testtier.Large(t)
 	inWorlds(t, []string{"no backups"}, func(t *testing.T, w *world, _ string) {
 		key := w.stored(t, "v1/a")
 		w.restartWith(t, w.store, time.Hour)

@@ -14,6 +14,7 @@ import (
 	"ursula/core/cold/manifest"
 	"ursula/core/objstore"
 	"ursula/core/stream"
+	"ursula/integration/lib/testtier"
 )
 
 // meteredStore counts the uploads that are in flight. An upload takes 100 ms, or tableTime if it
@@ -228,6 +229,7 @@ func TestAFullCheckpointOutlastsFailedUploads(t *testing.T) {
 
 // The daily rewrite is due and never ends, but the changes reach the store.
 func TestAnInterruptedRewriteStopsNoCheckpoint(t *testing.T) {
+	testtier.Large(t)
 	for what, interrupt := range map[string]func(*testing.T, *world){
 		"failures": func(*testing.T, *world) { pass(time.Minute) },
 		"elections": func(_ *testing.T, w *world) {

@@ -9,6 +9,7 @@ import (
 	"ursula/core/cold/manifest"
 	"ursula/core/replication/group"
 	"ursula/core/stream"
+	"ursula/integration/lib/testtier"
 )
 
 // wantOverdue checks the gauge and the warning. An empty cause means that no object is overdue.
@@ -21,6 +22,7 @@ func (w *world) wantOverdue(t *testing.T, cause string) {
 }
 
 func TestAWarningNamesWhyObjectsAreOverdue(t *testing.T) {
+	testtier.Large(t)
 	const patience = 11 * time.Minute
 	for cause, obstruct := range map[string]func(*testing.T, *world){
 		"":                                  func(t *testing.T, w *world) { w.backUpAlone(t, "b") },

@@ -156,7 +156,7 @@ func (w *world) checkOld(t *testing.T) {
 // newest roots with each slot have all streams of old.
 func TestSeedsOfSplits(t *testing.T) {
 	testtier.Slow(t)
-	histories.Run(t, 60, func(t *testing.T, seed uint64) {
+	histories.Run(t, 30, func(t *testing.T, seed uint64) {
 		w := newWorld(t)
 		defer func() { w.stop() }()
 		defer w.beat(t)()

@@ -229,6 +229,7 @@ func gateReads(t *testing.T, groups int) (perStream float64) {
 }
 
 func TestGateReadsNoMoreForRelatedGroups(t *testing.T) {
+	testtier.Large(t)
 	if few, many := gateReads(t, 4), gateReads(t, 32); few == 0 || many > 2*few {
 		t.Errorf("%.0f bytes for each stream with 32 groups, and %.0f with 4", many, few)
 	}

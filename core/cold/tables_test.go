@@ -14,6 +14,7 @@ import (
 	"ursula/core/objstore"
 	"ursula/core/objstore/dirstore"
 	"ursula/core/stream"
+	"ursula/integration/lib/testtier"
 )
 
 func (w *world) rootOf(t *testing.T) *manifest.Root {
@@ -44,6 +45,7 @@ func largeWorld(t *testing.T) (*world, manifest.Table) {
 }
 
 func TestFewChangesNeverRewriteALargeTable(t *testing.T) {
+	testtier.Large(t)
 	synctest.Test(t, func(t *testing.T) {
 		w, full := largeWorld(t)
 		defer func() { w.stop() }()

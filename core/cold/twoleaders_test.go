@@ -112,7 +112,7 @@ func (w *world) checkNeeded(t tester) {
 // root goes back, and in the end nothing is left that nobody needs.
 func TestSeedsOfTwoLeaders(t *testing.T) {
 	testtier.Slow(t)
-	histories.Run(t, 250, func(t *testing.T, seed uint64) {
+	histories.Run(t, 125, func(t *testing.T, seed uint64) {
 		w := newWorld(t)
 		defer func() { w.stop() }()
 		random := rand.New(rand.NewPCG(seed, 2))

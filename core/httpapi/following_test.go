@@ -17,6 +17,7 @@ import (
 	"ursula/core/httpapi/access"
 	"ursula/core/store"
 	"ursula/core/stream"
+	"ursula/integration/lib/testtier"
 )
 
 // report is an event of a request for many streams.
@@ -139,6 +140,7 @@ func TestFollowAList(t *testing.T) {
 }
 
 func TestInvalidListsAreRefused(t *testing.T) {
+	testtier.Large(t)
 	s := serve(t, nil)
 	var long []string
 	for i := range 10_001 {

@@ -12,6 +12,7 @@ import (
 
 	"ursula/core/httpapi/httpapitest"
 	"ursula/docs"
+	"ursula/integration/lib/testtier"
 )
 
 // sample is a request for a route that succeeds on a new site, or at least passes all checks of its
@@ -96,6 +97,7 @@ func outcome(w *httptest.ResponseRecorder) string {
 // TestEachInputOnEachRoute sends every known input to every route, with a value that must change
 // the response wherever it has a meaning.
 func TestEachInputOnEachRoute(t *testing.T) {
+	testtier.Large(t)
 	values := map[string]string{
 		hStreamClosed: "true", hStreamSeq: strings.Repeat("x", maxStreamSeq+1), hIfMatch: `"other"`, hIfNoneMatch: "*",
 		"after": "k/s", "purge": "true",

@@ -11,6 +11,7 @@ import (
 	"ursula/core/httpapi/access"
 	"ursula/core/store"
 	"ursula/core/stream"
+	"ursula/integration/lib/testtier"
 )
 
 func (s *server) listing(query string) (page streamList, bytes int) {
@@ -85,6 +86,7 @@ func TestListingsHaveTheAttributesOfReadableStreams(t *testing.T) {
 }
 
 func TestLargeAttributesEndAPageEarly(t *testing.T) {
+	testtier.Large(t)
 	const streams = 150
 	s := serve(t, nil)
 	large := `{"title":"` + strings.Repeat("<", stream.MaxAttributes-12) + `"}`

@@ -19,6 +19,7 @@ import (
 	"ursula/core/store"
 	"ursula/core/store/namespace"
 	"ursula/core/stream"
+	"ursula/integration/lib/testtier"
 )
 
 // sameSettings gives every bucket the same settings.
@@ -106,6 +107,7 @@ func (r *sseReader) dataEvents() (data []string) {
 }
 
 func TestEveryKindOfReadGivesTheEndOfEachMessagesAppend(t *testing.T) {
+	testtier.Large(t)
 	for seed := range uint64(12) {
 		random := rand.New(rand.NewPCG(seed, 0))
 		s, _ := serveWith(t, namespace.Settings{MessageOffsets: true}, func(o *Options) { o.PageBytes = 50 + random.Int64N(500) })

@@ -12,6 +12,7 @@ import (
 	"unicode/utf8"
 
 	"ursula/core/stream"
+	"ursula/integration/lib/testtier"
 )
 
 // One answer has all that there is, whatever the pieces are in which it is read.
@@ -61,6 +62,7 @@ func (s *server) readPages(path string, check func(body string)) (pages []string
 // or an array of whole messages, and only a message that is larger than the limit makes
 // a page longer.
 func TestPagesEndBetweenMessagesAndCharacters(t *testing.T) {
+	testtier.Large(t)
 	large := `"` + strings.Repeat("x", 1000) + `"`
 	messages := []string{`{"b":1.0e2,"a":"é\n"}`, large, "[1,2]", "3", large, large, `"ü"`}
 	text := strings.Repeat("aé€😀", 30)

@@ -16,6 +16,7 @@ import (
 // and any range reads as the model has it, whichever mix of memory, cold store
 // and sources it comes from.
 func TestReadsAgreeWithTheModel(t *testing.T) {
+	testtier.Large(t)
 	onEachEngine(t, func(t *testing.T, n *Node) {
 		rng := rand.New(rand.NewPCG(7, 7))
 		w, m := newWorkload(rng), newModel()

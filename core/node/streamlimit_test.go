@@ -24,6 +24,7 @@ func TestTheDiskOfTheProductionExampleHoldsAYear(t *testing.T) {
 // The node has no limit of its own. No test can fill a group, so this one replaces its root's
 // measure.
 func TestOnlyAGroupThatFillsItsCheckpointRefusesCreations(t *testing.T) {
+	testtier.Large(t)
 	withRareCheckpoints(t, func(t *testing.T, c *trio, _ shared) {
 		leader, other := c.peers[0], c.peers[1]
 		large := largeEntry(0, stream.MaxAttributes)

@@ -16,12 +16,14 @@ import (
 	"ursula/core/store"
 	"ursula/core/store/namespace"
 	"ursula/core/store/storetest"
+	"ursula/integration/lib/testtier"
 )
 
 // A replica without a leader serves a page that ends inside its last append. The bucket's setting
 // extends the page to the end of that append, which is the replica's tail and no longer the
 // stream's.
 func TestAPageWithoutALeaderDoesNotGrowIntoTheTail(t *testing.T) {
+	testtier.Large(t)
 	const name, large = "docs/a", 1<<20 + 1000 // larger than a page in any mode
 	for setting, kind := range map[string]struct {
 		settings      namespace.Settings

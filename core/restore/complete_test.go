@@ -12,10 +12,12 @@ import (
 	"ursula/core/cold/manifest"
 	"ursula/core/restore"
 	"ursula/core/storage/vfs/faultfs"
+	"ursula/integration/lib/testtier"
 )
 
 // Groups 0, 3 and 4 have no slots. Group 3 writes no part, because it had none at the restore.
 func TestABackupNeedsThePartsOfGroupsWithoutSlots(t *testing.T) {
+	testtier.Large(t)
 	synctest.Test(t, func(t *testing.T) {
 		disk := faultfs.New()
 		s := on(t, disk)
@@ -97,6 +99,7 @@ func restorePartially(t *testing.T, s shared, lost ...int) (bytes uint64) {
 
 // Group 1 has given half of its slots to group 3, and that half of them to group 4.
 func TestAPartialRestoreLosesOnlyTheStreamsOfLostParts(t *testing.T) {
+	testtier.Large(t)
 	synctest.Test(t, func(t *testing.T) {
 		const streams = 60
 		disk := faultfs.New()

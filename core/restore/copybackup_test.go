@@ -17,6 +17,7 @@ import (
 	"ursula/core/restore"
 	"ursula/core/storage/vfs/faultfs"
 	"ursula/core/stream"
+	"ursula/integration/lib/testtier"
 )
 
 // contentsOf returns all that a store has, by key.
@@ -72,6 +73,7 @@ func putNamesakes(t *testing.T, from, to shared, data string, sameSize bool) {
 }
 
 func TestACopyRefusesADestinationWithAnotherHistory(t *testing.T) {
+	testtier.Large(t)
 	for _, c := range []struct {
 		name, data  string
 		interrupted bool // the first copy has written no parts

@@ -271,6 +271,7 @@ func (w *wreck) damage(t *testing.T, name string, content []byte, kind fileKind,
 
 // Without its index, a node keeps what the journal, the checkpoint and another directory have.
 func TestRecoverWithoutAnyTable(t *testing.T) {
+	testtier.Large(t)
 	for manifest, most := range map[bool]int{false: wreckStreams - 20, true: 110} {
 		synctest.Test(t, func(t *testing.T) {
 			w := newWreck(t, manifest, false, rand.New(rand.NewPCG(1, 1)))

@@ -8,9 +8,11 @@ import (
 	"ursula/core/restore"
 	"ursula/core/storage/vfs/faultfs"
 	"ursula/core/stream"
+	"ursula/integration/lib/testtier"
 )
 
 func TestIdentitiesSurviveRestores(t *testing.T) {
+	testtier.Large(t)
 	for _, kind := range []string{"checkpoint", "backup", "another store", "recovery"} {
 		synctest.Test(t, func(t *testing.T) {
 			s, disk := newShared(t), faultfs.New()

@@ -10,6 +10,7 @@ import (
 	"ursula/core/objstore"
 	"ursula/core/restore"
 	"ursula/core/storage/vfs/faultfs"
+	"ursula/integration/lib/testtier"
 )
 
 // rewrite deletes the streams from 30 on. The node then moves the bytes of the others to new
@@ -41,6 +42,7 @@ func beforeRewrite(t *testing.T, s shared, disk *faultfs.FS) *node.Node {
 // An older copy of the store lacks a stream of the survivor, and may have bytes that no proof
 // reaches.
 func TestARecoveryThatLacksObjectsKeepsTheStoresRoots(t *testing.T) {
+	testtier.Large(t)
 	synctest.Test(t, func(t *testing.T) {
 		bucket, disk := faultfs.New(), faultfs.New()
 		s := on(t, bucket)

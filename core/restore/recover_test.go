@@ -126,6 +126,7 @@ func TestRecoverKeepsWhatOnlyTheDiskHas(t *testing.T) {
 }
 
 func TestRecoverTakesTheStoreWhereItIsNewer(t *testing.T) {
+	testtier.Large(t)
 	synctest.Test(t, func(t *testing.T) {
 		s, disk := newShared(t), faultfs.New()
 		n := open(t, s.options(t, disk))
@@ -386,6 +387,7 @@ func objectWith(t *testing.T, s shared, text string) (key string, whole []byte) 
 }
 
 func TestAPartialRestoreKeepsAllOtherBytes(t *testing.T) {
+	testtier.Large(t)
 	// The text is longer than what a digest in a table keeps of a stream's end.
 	victim := strings.Repeat("VICTIM", 20)
 	synctest.Test(t, func(t *testing.T) {

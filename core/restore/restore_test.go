@@ -117,6 +117,7 @@ func checkKept(t *testing.T, n *node.Node) {
 
 // All disks are lost. What a checkpoint had is back, on a node that goes on like any other.
 func TestALostStoreComesBack(t *testing.T) {
+	testtier.Large(t)
 	synctest.Test(t, func(t *testing.T) {
 		s := newShared(t)
 		n := open(t, s.options(t, faultfs.New()))

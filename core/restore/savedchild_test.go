@@ -12,6 +12,7 @@ import (
 	"ursula/core/restore"
 	"ursula/core/storage/vfs/faultfs"
 	"ursula/core/store"
+	"ursula/integration/lib/testtier"
 )
 
 // savedWithoutRoots splits the given groups, loses or damages some roots, and saves a backup. It
@@ -57,6 +58,7 @@ func savedWithoutRoots(t *testing.T, parents []uint32, all, damaged bool, groups
 }
 
 func TestASavedBackupWithoutAChildsRootRestoresTheRest(t *testing.T) {
+	testtier.Large(t)
 	for _, c := range []struct {
 		parents, lost []uint32
 		damaged       bool
@@ -99,6 +101,7 @@ func TestASavedBackupWithoutAChildsRootRestoresTheRest(t *testing.T) {
 
 // Group 3 has passed all of its slots on, so no stream is lost with its root.
 func TestASavedBackupNeedsNoRootOfAChildWithoutSlots(t *testing.T) {
+	testtier.Large(t)
 	for _, damaged := range []bool{false, true} {
 		t.Run(fmt.Sprint(damaged), func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {

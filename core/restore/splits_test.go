@@ -15,6 +15,7 @@ import (
 	"ursula/core/objstore"
 	"ursula/core/restore"
 	"ursula/core/storage/vfs/faultfs"
+	"ursula/integration/lib/testtier"
 )
 
 // noNewRoots refuses to create documents while it is down.
@@ -97,6 +98,7 @@ func TestAGroupWithoutSlotsOrRootStillLendsItsParentsObjects(t *testing.T) {
 // The parent's root from before the split has all slots, so only the heartbeat shows that the child
 // had a root.
 func TestALostRootOfAChildIsALossBesideItsParentsOlderRoot(t *testing.T) {
+	testtier.Large(t)
 	for _, lost := range []string{"g00003/root.json", "g00003/"} {
 		synctest.Test(t, func(t *testing.T) {
 			ctx, s := t.Context(), newShared(t)

@@ -22,6 +22,7 @@ import (
 	"ursula/core/storage/vfs"
 	"ursula/core/storage/vfs/faultfs"
 	"ursula/core/stream"
+	"ursula/integration/lib/testtier"
 )
 
 func expectEpoch(t *testing.T, s shared, want uint64) {
@@ -128,6 +129,7 @@ func TestAForcedTakeoverKeepsTheLastCheckpoint(t *testing.T) {
 
 // Whether or not a lost history reached the store, its offsets are never issued again.
 func TestRestoresNeverReuseOffsets(t *testing.T) {
+	testtier.Large(t)
 	synctest.Test(t, func(t *testing.T) {
 		s := newShared(t)
 		n := open(t, s.options(t, faultfs.New()))
@@ -462,6 +464,7 @@ func TestAYoungClusterWithoutStreamsIsRestored(t *testing.T) {
 
 // The backup of a replaced state has no streams of a group whose root was lost.
 func TestTheReplacedStateOfALostRootIsRestoredOnlyInPart(t *testing.T) {
+	testtier.Large(t)
 	for _, c := range []struct {
 		group   uint32 // 3 is the child of a split
 		deleted bool

@@ -8,6 +8,7 @@ import (
 	"ursula/core/cold/manifest"
 	"ursula/core/restore"
 	"ursula/core/storage/vfs/faultfs"
+	"ursula/integration/lib/testtier"
 )
 
 // withoutStreams returns a store with the backups "old" and "young", which are two restores apart.
@@ -43,6 +44,7 @@ func restoreAndIdle(t *testing.T, s shared, backup string) {
 
 // A restore claims the roots with term 0, and they stay so until its node starts.
 func TestRootsThatARestoreHasClaimedAreKeptWhole(t *testing.T) {
+	testtier.Large(t)
 	synctest.Test(t, func(t *testing.T) {
 		s := withoutStreams(t)
 		restoreAndIdle(t, s, "old") // so that no other backup needs the objects of the roots
@@ -75,6 +77,7 @@ func TestARestoreInACopyBeginsAboveTheTermsOfAllBackups(t *testing.T) {
 }
 
 func TestABackupKeepsMetadataAboveItsStoredBound(t *testing.T) {
+	testtier.Large(t)
 	synctest.Test(t, func(t *testing.T) {
 		s := withoutStreams(t)
 		restoreAndIdle(t, s, "old")

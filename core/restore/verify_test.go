@@ -104,6 +104,7 @@ func TestForksOfAnUnreadableGroupAreNotLost(t *testing.T) {
 
 // Each kind of damage is found, and where it is.
 func TestDamageIsFound(t *testing.T) {
+	testtier.Large(t)
 	synctest.Test(t, func(t *testing.T) {
 		s := newShared(t)
 		n := open(t, s.options(t, faultfs.New()))

@@ -1,6 +1,10 @@
 package stream
 
-import "testing"
+import (
+	"testing"
+
+	"ursula/integration/lib/testtier"
+)
 
 // idleSources returns a group whose streams are only in its index. Each has flushed bytes, a stream
 // snapshot, a deadline, and a reference in a row.
@@ -43,6 +47,7 @@ func fullEntry(commands []*Command) []byte {
 
 // The work is for more streams than an entry may look up, and a follower has none of them cached.
 func TestAnEntryOfBackgroundWorkNeedsFewLookups(t *testing.T) {
+	testtier.Large(t)
 	type job func(m *Machine, streams []*Info) []*Command
 	each := func(c Command) job {
 		return func(_ *Machine, streams []*Info) (commands []*Command) {

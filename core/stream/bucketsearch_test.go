@@ -4,10 +4,13 @@ import (
 	"fmt"
 	"math/rand/v2"
 	"testing"
+
+	"ursula/integration/lib/testtier"
 )
 
 // Replicas must agree, whatever they have loaded, and whatever has happened since.
 func TestLoadingABucketDoesNotChangeWhetherItHasStreams(t *testing.T) {
+	testtier.Large(t)
 	buckets := []string{"doc", "docs", "docs-a", "docs0"}
 	answers := make(map[bool]int)
 	for seed := range uint64(20) {

@@ -6,6 +6,7 @@ import (
 	"testing"
 
 	"ursula/core/stream/slot"
+	"ursula/integration/lib/testtier"
 )
 
 // counted is a group with an index.
@@ -56,6 +57,7 @@ func (g counted) census() (c *Census, batches int) {
 }
 
 func TestACensusNamesTheKeyOfTheLargestSlot(t *testing.T) {
+	testtier.Large(t)
 	g := newCounted(t)
 	g.do(Command{Op: OpBucket, Bucket: "acme", BucketEpoch: 1, Fence: FenceOpen})
 	g.create("acme/a-%d", 100)

@@ -5,11 +5,14 @@ import (
 	"math/rand/v2"
 	"slices"
 	"testing"
+
+	"ursula/integration/lib/testtier"
 )
 
 // Whatever the moments of two groups, every byte that a group has of a visible stream stays
 // readable at its offset.
 func TestDetachedForksKeepTheirOwnBytes(t *testing.T) {
+	testtier.Large(t)
 	total := 0
 	for seed := range uint64(500) {
 		p := &pair{t: t, groups: []*Machine{NewMachine(0), NewMachine(1)}, random: rand.New(rand.NewPCG(seed, 2))}

@@ -7,6 +7,7 @@ import (
 	"testing"
 
 	"ursula/core/base/feature"
+	"ursula/integration/lib/testtier"
 )
 
 // These tests compare the size of an entry, and the work of one operation, at two sizes.
@@ -67,6 +68,7 @@ func TestRestoresGrowAnEntryOnlyAfterAppends(t *testing.T) {
 
 // A Raft snapshot or a checkpoint makes the next append clone the entry.
 func TestAnAppendCopiesFewOfManyProducers(t *testing.T) {
+	testtier.Large(t)
 	var allocated [2]uint64
 	for i, limit := range []int{DefaultMaxProducers / 10, DefaultMaxProducers} {
 		x := newSharedStream(t, feature.Newest, limit)
@@ -208,6 +210,7 @@ func TestAChainWithoutItsRootIsDroppedInOnePass(t *testing.T) {
 
 // The source's entry exceeds the cache's budget. The restore deletes half of the forks.
 func TestARestoreDecodesALargeSourceAFewTimes(t *testing.T) {
+	testtier.Large(t)
 	for _, deleted := range []bool{false, true} {
 		cost := func(forks int) int {
 			sources, id := withRefs(t, feature.Newest, 1)

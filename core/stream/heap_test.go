@@ -6,6 +6,8 @@ import (
 	"math"
 	"runtime"
 	"testing"
+
+	"ursula/integration/lib/testtier"
 )
 
 // liveHeap collects garbage until the heap has stopped shrinking. What earlier tests have left in
@@ -26,6 +28,7 @@ func liveHeap() int64 {
 // TestEstimatesMatchTheHeap compares the growth of the estimates between two counts with that of
 // the heap.
 func TestEstimatesMatchTheHeap(t *testing.T) {
+	testtier.Large(t)
 	const name, count = "v1/s", 4000
 	create := func(i int) *Command { return &Command{Op: OpCreate, Name: numberedName(i), Expiry: Forever()} }
 	for what, c := range map[string]struct {
@@ -71,6 +74,7 @@ func TestEstimatesMatchTheHeap(t *testing.T) {
 // TestReplacedEntriesAreFreed creates streams in the order of their names, so that the nodes of the
 // cache split, and most are never changed again. After a snapshot, each stream loses its bulk.
 func TestReplacedEntriesAreFreed(t *testing.T) {
+	testtier.Large(t)
 	const count, size, perSnapshot = 5000, 16 << 10, 20
 	bulk := bytes.Repeat([]byte{'a'}, size)
 	for what, c := range map[string]struct {

@@ -7,6 +7,8 @@ import (
 	"math/rand/v2"
 	"slices"
 	"testing"
+
+	"ursula/integration/lib/testtier"
 )
 
 // pair is two groups, of which a stream's last letter names one.
@@ -101,6 +103,7 @@ func read(t *testing.T, groups []*Machine, name Name, id, from, to uint64) (all 
 // Two groups that were cut at different moments fit together: every fork can be read, every
 // source knows its forks, and tokens are good for the bytes that are there.
 func TestReconciledGroupsFitTogether(t *testing.T) {
+	testtier.Large(t)
 	forks, lost := 0, 0
 	for seed := range uint64(500) {
 		p := &pair{t: t, groups: []*Machine{NewMachine(0), NewMachine(1)}, random: rand.New(rand.NewPCG(seed, 1))}

@@ -9,6 +9,7 @@ import (
 	"testing"
 
 	"ursula/core/base/feature"
+	"ursula/integration/lib/testtier"
 )
 
 // meteredTables counts the bytes of the rows that are written or looked up.
@@ -205,6 +206,7 @@ func TestEarlierReleasesTakeTheNumberOfRowsForAReference(t *testing.T) {
 // The groups disagree: the source has references of forks that are lost, and lacks those of later
 // ones. A third of the forks are deleted by the restore.
 func TestRestoreIsLinearInTheForksOfOneSource(t *testing.T) {
+	testtier.Large(t)
 	for _, featureVersion := range []uint64{feature.ReferenceRows - 1, feature.ReferenceRows} {
 		cost := func(forks int) int {
 			sources, id := withRefs(t, featureVersion, forks)

@@ -15,6 +15,7 @@ import (
 	"ursula/core/cold/manifest"
 	"ursula/core/objstore"
 	"ursula/core/stream"
+	"ursula/integration/lib/testtier"
 )
 
 // member starts a node with its own schedule, whose view of the cluster is c.members.
@@ -76,6 +77,7 @@ func TestAScheduleIsRememberedUnderALeaderWithoutOne(t *testing.T) {
 }
 
 func TestAShortIntervalDoesNotPushOutTheHistory(t *testing.T) {
+	testtier.Large(t)
 	inCluster(t, func(c *cluster) {
 		const long = 4 * interval
 		c.setMembers(backup.Member{ID: "0"}, backup.Member{ID: "1"})
@@ -101,6 +103,7 @@ func (c *cluster) backups() (ids []manifest.BackupID) {
 }
 
 func TestOverdueFollowsTheStore(t *testing.T) {
+	testtier.Large(t)
 	for name, spoil := range map[string]func(*cluster, manifest.BackupID) error{
 		"deleted": func(c *cluster, id manifest.BackupID) error { return c.manager().DeleteBackup(c.t.Context(), id.Name) },
 		"part lost": func(c *cluster, id manifest.BackupID) error {

@@ -353,6 +353,7 @@ func TestJumpsOfTheClockDoNotDisplaceRegularBackups(t *testing.T) {
 }
 
 func TestAStalledBackupStaysAndIsFollowedByAFreshOne(t *testing.T) {
+	testtier.Large(t)
 	inCluster(t, func(c *cluster) {
 		s, _ := c.filled()
 		c.inject(faults{stuck: true})
@@ -388,6 +389,7 @@ func TestDamagedBackupsAreRetriedAndReplaceNoOther(t *testing.T) {
 }
 
 func TestDamagedBackupsAtTheLimitLeaveRoomForARetry(t *testing.T) {
+	testtier.Large(t)
 	inCluster(t, func(c *cluster) {
 		c.inject(faults{lacking: true})
 		s, _ := c.start(0)
@@ -426,6 +428,7 @@ func TestNoScheduledBackupIsDeletedWhileDamageIsListed(t *testing.T) {
 }
 
 func TestHeldBackupsHaveALimit(t *testing.T) {
+	testtier.Large(t)
 	inCluster(t, func(c *cluster) {
 		c.listDamage(`{"key":"object"}`)
 		s, _ := c.start(0)

@@ -118,6 +118,7 @@ func (c *cluster) startPrepared(prepare func(*backup.Scheduler)) (*backup.Schedu
 }
 
 func TestABackupThatNeedsAWithheldObjectReplacesOnlyItsLike(t *testing.T) {
+	testtier.Large(t)
 	for _, object := range []uint64{newData, newTable} {
 		for _, cause := range []error{objstore.ErrArchived, objstore.ErrRefused} {
 			inCluster(t, func(c *cluster) {
@@ -161,6 +162,7 @@ func TestAWithheldObjectThatOnlyAnOldBackupNeedsHoldsUpNothing(t *testing.T) {
 
 // One step of the schedule has too little time to read the tables of all surplus backups.
 func TestRotationCatchesUpOnASlowStore(t *testing.T) {
+	testtier.Large(t)
 	inCluster(t, func(c *cluster) {
 		_, store := c.startWithOldBackup()
 		c.listDamage(`{"key":"object"}`)
