@@ -37,6 +37,7 @@ func TestBadValuesAreRefused(t *testing.T) {
 		"image=u,auth.insecure=true,auth.secret=s":                            "either auth.secret",
 		"image=u,auth.secret=s,auth.policy=null":                              "policy",
 		"image=u,auth.secret=s,auth.policy=":                                  "policy",
+		"image=u,auth.secret=s,settings.auth=jwt":                             "needs a policy",
 		"image=u,auth.secret=s,networkPolicy=null":                            "networkPolicy",
 		"image=u,auth.insecure=true,node.count=5":                             "node",
 		"image=u,auth.insecure=true,nodes.count=2":                            "count",

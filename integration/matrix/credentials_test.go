@@ -27,21 +27,24 @@ const (
 streams = ["open/**"]
 
 [[allow]]
-subject = "operator"
-may     = ["read", "append", "create", "delete", "manage"]
-bucket  = "*"
-streams = ["**"]
+credential = "token"
+subject    = "operator"
+may        = ["read", "append", "create", "delete", "manage"]
+bucket     = "*"
+streams    = ["**"]
 
 [[allow]]
-subject = "backend"
-may     = ["read", "append", "create", "delete"]
-streams = ["acme/**"]
+credential = "token"
+subject    = "backend"
+may        = ["read", "append", "create", "delete"]
+streams    = ["acme/**"]
 
 [[allow]]
-subject = "backend"
-may     = ["read", "append", "create", "delete"]
-bucket  = "acme"
-streams = ["**"]
+credential = "token"
+subject    = "backend"
+may        = ["read", "append", "create", "delete"]
+bucket     = "acme"
+streams    = ["**"]
 
 [[allow]]
 subject = "*"

@@ -107,6 +107,10 @@ func testChanges(t *testing.T, w *workspace, aws *account) {
 		}
 	})
 
+	t.Run("tokens of an issuer without a policy", func(t *testing.T) {
+		w.in(t).refuses([]string{"-var", "issuer=https://id.example.com", "-var", "audience=streams"}, "issuer needs policy")
+	})
+
 	t.Run("tokens of an issuer, and a policy", func(t *testing.T) {
 		write(t, filepath.Join(w.dir, "policy.toml"), "[[public]]\nstreams = ['news/']\n")
 		changes := w.in(t).plan("-var", "issuer=https://id.example.com", "-var", "audience=streams", "-var", "policy=policy.toml",

@@ -54,7 +54,8 @@ func Open(o Options) (*Policy, error) {
 	g := guard.Options{Rules: policy.Default, AdminSecret: o.AdminSecret, IsPublic: o.IsPublic, Now: o.Now, Log: o.Log}
 	var err error
 	if o.Access.Policy != "" {
-		if g.Rules, err = open(p, "policy", o.Access.Policy, p.parseRules); err != nil {
+		parse := func(text []byte) (*policy.Rules, error) { return p.parseRules(&o.Access, text) }
+		if g.Rules, err = open(p, "policy", o.Access.Policy, parse); err != nil {
 			return nil, err
 		}
 	}
@@ -108,8 +109,8 @@ func (p *Policy) Unusable() (settings []string) {
 func (p *Policy) Issuer() *jwt.Issuer { return p.issuer }
 
 // parseRules reads a policy file, and logs its warnings.
-func (p *Policy) parseRules(text []byte) (*policy.Rules, error) {
-	rules, err := policy.Parse(text)
+func (p *Policy) parseRules(c *config.Access, text []byte) (*policy.Rules, error) {
+	rules, err := c.ParsePolicy(text)
 	if err == nil {
 		for _, warning := range rules.Warnings() {
 			p.log.Warn("a rule of the policy file may not do what was meant", "rule", warning)
@@ -142,9 +143,9 @@ func (p *Policy) parseURLKeys(text []byte) (signedurl.Keys, error) {
 
 // authenticators returns one for each kind of credential that the configuration names.
 func (p *Policy) authenticators(c *config.Access) (all []guard.Authenticator, err error) {
+	var tokens func() *tokenfile.Tokens // nil without auth-tokens
 	if c.Tokens != "" {
-		tokens, err := open(p, "auth-tokens", c.Tokens, p.parseTokens)
-		if err != nil {
+		if tokens, err = open(p, "auth-tokens", c.Tokens, p.parseTokens); err != nil {
 			return nil, err
 		}
 		all = append(all, func(token string, _ time.Time) (*policy.Principal, error) { return tokens().Find(token), nil })
@@ -170,7 +171,13 @@ func (p *Policy) authenticators(c *config.Access) (all []guard.Authenticator, er
 			Changed:       func() { p.Guard.Reset() },
 			Log:           p.log,
 		})
-		all = append(all, p.issuer.Verify)
+		all = append(all, func(token string, now time.Time) (*policy.Principal, error) {
+			who, err := p.issuer.Verify(token, now)
+			if who != nil && tokens != nil {
+				who.Namesake = tokens().HasSubject(who.Subject)
+			}
+			return who, err
+		})
 	}
 	return append(all, unknown(c)), nil
 }

@@ -37,7 +37,9 @@ func (i issuer) publish(keys ...signingKey) {
 }
 
 func (i issuer) settings(more ...string) config.Access {
-	return load(i.t, config.AddFlags, append([]string{"--auth", "jwt", "--auth-issuer", i.local("issuer"), "--auth-audience", "a,b"}, more...)...)
+	rules := writeFile(i.t, `allow = [{subject = "*", may = "read", streams = "**"}]`)
+	flags := []string{"--auth", "jwt", "--auth-issuer", i.local("issuer"), "--auth-audience", "a,b", "--policy", rules}
+	return load(i.t, config.AddFlags, append(flags, more...)...)
 }
 
 func (i issuer) token(key signingKey, changes object) string {

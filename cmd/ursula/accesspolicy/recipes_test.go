@@ -298,6 +298,7 @@ func checkOtherPrograms(t *testing.T, node config.Access, args []string) {
 func TestIssuerSettingsReachAllPrograms(t *testing.T) {
 	args := []string{
 		"--auth", "jwt", "--auth-issuer", "http://127.0.0.1", "--auth-audience", "a", "--auth-leeway", "0s", "--auth-jwks-refresh", "5s",
+		"--policy", "policy.toml",
 	}
 	checkOtherPrograms(t, load(t, config.AddFlags, args...), args)
 }

@@ -31,6 +31,8 @@ func (c Config) validateAccess() error {
 	note(a.Auth == AuthTokens && a.Tokens == "", "auth-tokens: --auth tokens needs the file")
 	note(a.Auth == AuthTokens && a.Issuer != "", "auth-issuer: needs --auth jwt, which also accepts auth-tokens")
 	note(a.Auth == AuthJWT && a.Issuer == "", "auth-issuer: --auth jwt needs the URL of the issuer")
+	note(a.Auth == AuthJWT && a.Policy == "", "policy: --auth jwt needs a policy file, or every user of the issuer could read and delete all streams: "+
+		"docs/operate/identity-providers.md has examples")
 	note(a.Auth == AuthJWT && a.Audience == "", "auth-audience: --auth jwt needs the audience of the tokens; "+
 		"* accepts those that the issuer made for other applications, too")
 	return errors.Join(append(problems, a.validateIssuer())...)

@@ -160,7 +160,7 @@ type Access struct {
 	Auth     Auth
 	Insecure bool   // allow AuthNone even if other hosts can connect
 	Tokens   string // file with tokens
-	Policy   string // file with rules; empty: any valid credential may use all streams
+	Policy   string // file with rules; empty: any token of Tokens may use all streams
 	URLKey   string // file with the secrets of signed URLs; empty: there are none
 
 	Issuer string // URL of the OpenID Connect issuer

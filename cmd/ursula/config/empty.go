@@ -22,7 +22,7 @@ func (l *Loaded) checkEmptyAccess(flags *pflag.FlagSet, file []byte) error {
 		problems = append(problems, fmt.Errorf("%s (%s): it is empty, so %s; give a value, or omit the setting if that is meant", name, from, effect))
 	}
 	a := &l.Config.Access
-	unrestricted := a.Auth != AuthNone && a.Policy == ""
+	unrestricted := a.Auth == AuthTokens && a.Policy == ""
 	for _, s := range []struct {
 		name, effect string
 		applies      bool

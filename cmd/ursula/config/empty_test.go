@@ -6,19 +6,23 @@ import (
 )
 
 func TestEmptyAccessSettingsAreRefused(t *testing.T) {
-	const jwt = "--auth=jwt --auth-issuer=http://127.0.0.1 --auth-audience=a "
-	printed := file(t, mustLoad(t, strings.Fields(jwt)...).TOML())
+	const (
+		tokens = "--auth=tokens --auth-tokens=f "
+		jwt    = "--auth=jwt --auth-issuer=http://127.0.0.1 --auth-audience=a --policy=p "
+	)
+	printed := file(t, mustLoad(t, strings.Fields(tokens)...).TOML())
 	for _, c := range []struct{ args, variable, refused string }{
+		{tokens + "--policy=", "", "policy"},
 		{jwt + "--policy=", "", "policy"},
-		{jwt, "URSULA_POLICY", "policy"},
-		{jwt + "--config=" + file(t, `policy = ""`), "", "policy"},
-		{jwt + "--policy= --config=" + file(t, `policy = "p"`), "", "policy"},
-		{jwt + "--config=" + file(t, `policy = "p"`), "URSULA_POLICY", ""},
+		{tokens, "URSULA_POLICY", "policy"},
+		{tokens + "--config=" + file(t, `policy = ""`), "", "policy"},
+		{tokens + "--policy= --config=" + file(t, `policy = "p"`), "", "policy"},
+		{tokens + "--config=" + file(t, `policy = "p"`), "URSULA_POLICY", ""},
 		{"--config=" + printed, "", ""},
 		{"--config=" + printed, "URSULA_POLICY", "policy"},
 		{"--policy=", "", ""},
-		{jwt + "--config=", "", "config"},
-		{jwt, "URSULA_CONFIG", "config"},
+		{tokens + "--config=", "", "config"},
+		{tokens, "URSULA_CONFIG", "config"},
 		{"--config=" + file(t, `auth = ""`), "", "auth"},
 		{"", "URSULA_AUTH", "auth"},
 		{jwt, "URSULA_AUTH", ""},
@@ -26,7 +30,7 @@ func TestEmptyAccessSettingsAreRefused(t *testing.T) {
 		{"--cors-origin=null", "", "cors-origin"},
 		{"--config=" + file(t, "cors-origin = []"), "", "cors-origin"},
 		{"", "URSULA_CORS_ORIGIN", "cors-origin"},
-		{"--auth=jwt --auth-issuer=http://127.0.0.1 --auth-audience=,", "", "auth-audience"},
+		{jwt + "--auth-audience=,", "", "auth-audience"},
 		{jwt + "--auth-audience-claim=", "", "auth-audience-claim"},
 		{jwt, "URSULA_AUTH_SUBJECT_CLAIM", "auth-subject-claim"},
 		{jwt, "URSULA_AUTH_GROUPS_CLAIM", "auth-groups-claim"},

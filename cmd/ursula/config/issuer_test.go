@@ -11,7 +11,7 @@ import (
 )
 
 func TestInvalidIssuerSettingsAreNamed(t *testing.T) {
-	const jwt = "--auth=jwt --auth-issuer=https://login.example --auth-audience=a "
+	const jwt = "--auth=jwt --auth-issuer=https://login.example --auth-audience=a --policy=p "
 	for args, want := range map[string]string{
 		jwt + "--auth-jwks-url=https://login.example/keys?p=b2c": "",
 		jwt + "--auth-jwks-url=login.example/keys":               "auth-jwks-url: it is not a URL",
@@ -48,7 +48,7 @@ func TestAudiencesWithCommas(t *testing.T) {
 		{`["CN=a,O=b", "https://a/?b&c"]`, []string{"CN=a,O=b", "https://a/?b&c"}, false},
 		{`'["CN=a,O=b"]'`, []string{"CN=a,O=b"}, false}, // as in a flag or a variable
 	} {
-		text := "auth = 'jwt'\nauth-issuer = 'https://login.example'\nauth-audience = " + c.setting
+		text := "auth = 'jwt'\npolicy = 'p'\nauth-issuer = 'https://login.example'\nauth-audience = " + c.setting
 		for range 2 { // the second time as it is printed
 			path := filepath.Join(t.TempDir(), "ursula.toml")
 			if err := os.WriteFile(path, []byte(text), 0o600); err != nil {

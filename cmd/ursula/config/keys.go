@@ -77,7 +77,7 @@ func groups() []group {
 		{"Access control", []key{
 			{"auth-tokens", "TOML file with token hashes; reloaded on change",
 				func(c *Config) value { return textOf(&c.Access.Tokens) }},
-			{"policy", "TOML file with authorization rules; reloaded on change; if omitted, any valid credential may use all streams",
+			{"policy", "TOML file with authorization rules; reloaded on change; required with auth jwt; if omitted, any token of auth-tokens may use all streams",
 				func(c *Config) value { return textOf(&c.Access.Policy) }},
 			{"trusted-scrapers", "comma-separated networks that may read /metrics on the admin address without a credential, even if the policy closes that address",
 				func(c *Config) value { return listOf(&c.TrustedScrapers) }},

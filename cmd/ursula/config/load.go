@@ -52,8 +52,8 @@ func addFlags(flags *pflag.FlagSet, keys []key, shown *Config) {
 // Load returns the effective configuration: given flags, else non-empty URSULA_* variables, else
 // the TOML file, else defaults. flags must come from AddFlags or AddEdgeFlags, and be parsed; keys
 // without a flag keep their defaults. The error joins all problems: an unreadable file, unknown
-// keys, malformed values, and what Validate refuses. Warnings of unknown variables are returned
-// with an error too.
+// keys, malformed values, what Validate refuses, and an invalid policy file. Warnings of unknown
+// variables are returned with an error too.
 func Load(flags *pflag.FlagSet) (Loaded, error) {
 	l, err := loadSources(flags)
 	l.Warnings = append(UnknownVariables(os.Environ()), l.Warnings...)
@@ -77,7 +77,7 @@ func loadSources(flags *pflag.FlagSet) (Loaded, error) {
 	l.applyOTel(os.Environ())
 	l.Config.Cold.Local = l.Config.Cold.Local || emptyColdFlag(flags)
 	l.warnOfIneffective(from)
-	return l, errors.Join(l.Config.Validate(), l.checkEmptyAccess(flags, file.text), l.checkBackupKeep(), refuseRemovedVariable())
+	return l, errors.Join(l.Config.Validate(), l.Config.Access.checkPolicy(), l.checkEmptyAccess(flags, file.text), l.checkBackupKeep(), refuseRemovedVariable())
 }
 
 // Loaded is a configuration together with where each of its values came from.

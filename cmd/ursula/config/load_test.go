@@ -228,7 +228,7 @@ func TestRefusals(t *testing.T) {
 		},
 		"an issuer without a name": {
 			args: []string{"--auth=jwt", "--listen=:4437"},
-			want: []string{"auth-issuer: --auth jwt needs", "auth-audience: --auth jwt needs"},
+			want: []string{"auth-issuer: --auth jwt needs", "auth-audience: --auth jwt needs", "policy: --auth jwt needs"},
 		},
 		"a port for clients that is half open": {
 			args: []string{"--tls-cert=a.pem", "--trusted-proxies=10.0.0.0/8,lb.internal", "--trusted-scrapers=prometheus", "--health-listen=4440", "--cors-credentials", "--compress=off", "--compress-sse"},

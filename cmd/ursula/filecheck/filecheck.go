@@ -7,7 +7,6 @@ import (
 
 	"ursula/cmd/ursula/config"
 	"ursula/core/base/textfile"
-	"ursula/core/httpapi/access/policy"
 	"ursula/core/httpapi/access/signedurl"
 	"ursula/core/httpapi/access/tokenfile"
 	"ursula/infra/aws/remotefile"
@@ -20,7 +19,7 @@ import (
 func Place(c *config.Config, copies *remotefile.Copies) {
 	c.PlaceFiles(copies.Path)
 	copies.Check(parses(tokenfile.Parse), c.Access.Tokens)
-	copies.Check(parses(policy.Parse), c.Access.Policy)
+	copies.Check(parses(c.Access.ParsePolicy), c.Access.Policy)
 	copies.Check(urlKeys, c.Access.URLKey)
 	copies.Check(clientTLS, c.TLS.Cert, c.TLS.Key)
 	copies.Check(clusterTLS, c.Cluster.TLS.Cert, c.Cluster.TLS.Key, c.Cluster.TLS.CA)

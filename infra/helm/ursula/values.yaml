@@ -7,7 +7,7 @@ imagePullSecrets: []
 auth:
   # A Secret with tokens.toml, and optionally policy.toml and url.key. Required, unless insecure is true or settings has auth.
   secret: ""
-  policy: false # use the Secret's policy.toml
+  policy: false # use the Secret's policy.toml; auth: jwt in settings needs this, or settings.policy
   urlKey: false # use its url.key
   insecure: false # let everybody who reaches the Service do everything
 

@@ -77,9 +77,14 @@ variable "lambda" {
 }
 
 variable "issuer" {
-  description = "Identity provider whose JWTs clients may use, beside the tokens of the secret."
+  description = "Identity provider whose JWTs clients may use, beside the tokens of the secret. It needs policy."
   type        = string
   default     = null
+
+  validation {
+    condition     = var.issuer == null || var.policy != null
+    error_message = "issuer needs policy, or every user of the issuer could read and delete all streams. docs/operate/identity-providers.md has examples."
+  }
 }
 
 variable "audience" {
@@ -113,7 +118,7 @@ variable "auth_settings" {
 }
 
 variable "policy" {
-  description = "Policy file, which says who may do what. Default: each valid credential may use all streams."
+  description = "Policy file, which says who may do what. Default: each token of the secret may use all streams."
   type        = string
   default     = null
 

@@ -32,6 +32,11 @@ variable "nodes" {
 variable "settings" {
   description = "Settings of ursula edge by key, from the output of the module nodes."
   type        = map(string)
+
+  validation {
+    condition     = lookup(var.settings, "auth", "") != "jwt" || contains(keys(var.settings), "policy")
+    error_message = "With auth = jwt, settings needs policy, or every user of the issuer could read and delete all streams."
+  }
 }
 
 variable "collector" {

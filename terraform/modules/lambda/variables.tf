@@ -21,6 +21,11 @@ variable "dist" {
 variable "settings" {
   description = "Settings of the Lambda by key, from the output of the module nodes."
   type        = map(string)
+
+  validation {
+    condition     = lookup(var.settings, "auth", "") != "jwt" || contains(keys(var.settings), "policy")
+    error_message = "With auth = jwt, settings needs policy, or every user of the issuer could read and delete all streams."
+  }
 }
 
 variable "endpoint" {

@@ -133,6 +133,11 @@ variable "settings" {
     ])) == 0
     error_message = "settings must not contain addresses, node-id, peers, data, certificates of the cluster, cold or s3-region: each machine or this module sets them."
   }
+
+  validation {
+    condition     = lookup(var.settings, "auth", "") != "jwt" || contains(keys(var.settings), "policy")
+    error_message = "With auth = jwt, settings needs policy, or every user of the issuer could read and delete all streams."
+  }
 }
 
 variable "backup_interval" {

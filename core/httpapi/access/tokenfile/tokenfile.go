@@ -48,7 +48,10 @@ func (e Entry) TOML() ([]byte, error) {
 }
 
 // Tokens holds the parsed entries of a token file.
-type Tokens struct{ known []token }
+type Tokens struct {
+	known    []token
+	subjects map[string]bool
+}
 
 type token struct {
 	hash [sha256.Size]byte
@@ -82,7 +85,7 @@ func Parse(text []byte) (*Tokens, error) {
 	if len(written.Token) != len(f.Token) {
 		return nil, errors.New("write [[token]] in lower case")
 	}
-	t := &Tokens{}
+	t := &Tokens{subjects: make(map[string]bool)}
 	for i, e := range f.Token {
 		known, err := e.token()
 		if e.Expires.IsZero() && written.Token[i].Expires != nil {
@@ -92,6 +95,7 @@ func Parse(text []byte) (*Tokens, error) {
 			return nil, fmt.Errorf("[[token]] %d: %w", i+1, err)
 		}
 		t.known = append(t.known, known)
+		t.subjects[e.Subject] = true
 	}
 	return t, nil
 }
@@ -134,3 +138,6 @@ func (t *Tokens) Find(text string) *policy.Principal {
 	}
 	return found
 }
+
+// HasSubject reports whether the file has a token for a subject, even an expired one.
+func (t *Tokens) HasSubject(subject string) bool { return t.subjects[subject] }

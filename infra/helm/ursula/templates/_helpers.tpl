@@ -72,6 +72,9 @@ segment-bytes journal-shards unfit-below fit-above expiry-grace max-streams cach
 {{- $_ := set $flags $key $value -}}
 {{- end }}{{ end -}}
 {{- if eq $auth.insecure (ne ($flags.auth | default "none") "none") }}{{ fail "set either auth.secret (or settings.auth), or auth.insecure" }}{{ end -}}
+{{- if and (eq (toString $flags.auth) "jwt") (not $flags.policy) -}}
+{{- fail "settings.auth=jwt needs a policy, or every user of the issuer could read and delete all streams: add policy.toml to auth.secret and set auth.policy, or set settings.policy" -}}
+{{- end -}}
 {{- if $auth.insecure }}{{ $_ := set $flags "insecure" true }}{{ end -}}
 {{- if $role.tlsSecret -}}
 {{- $_ := merge $flags (dict "cluster-cert" "/etc/ursula/tls/tls.crt" "cluster-key" "/etc/ursula/tls/tls.key" "cluster-ca" "/etc/ursula/tls/ca.crt") -}}

@@ -166,3 +166,12 @@ run "policy_without_a_collector" {
     error_message = "Nothing is opened that nobody needs."
   }
 }
+
+run "an_issuer_without_a_policy" {
+  command = plan
+
+  variables {
+    settings = { "auth" = "jwt", "auth-issuer" = "https://id.example.com", "auth-audience" = "streams" }
+  }
+  expect_failures = [var.settings]
+}

@@ -76,3 +76,12 @@ run "traces_in_xray" {
     error_message = "The function sends to X-Ray, and may."
   }
 }
+
+run "an_issuer_without_a_policy" {
+  command = plan
+
+  variables {
+    settings = { "auth" = "jwt", "auth-issuer" = "https://id.example.com", "auth-audience" = "streams" }
+  }
+  expect_failures = [var.settings]
+}

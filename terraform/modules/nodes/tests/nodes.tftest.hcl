@@ -157,6 +157,15 @@ run "no_instance_store" {
   expect_failures = [aws_launch_template.node["a"]]
 }
 
+run "an_issuer_without_a_policy" {
+  command = plan
+
+  variables {
+    settings = { "auth" = "jwt", "auth-issuer" = "https://id.example.com", "auth-audience" = "streams" }
+  }
+  expect_failures = [var.settings]
+}
+
 run "bad_inputs" {
   command = plan
 
