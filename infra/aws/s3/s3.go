@@ -1,7 +1,6 @@
 package s3
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -10,11 +9,10 @@ import (
 	"sync/atomic"
 
 	"github.com/aws/aws-sdk-go-v2/aws"
-	"github.com/aws/aws-sdk-go-v2/config"
 	"github.com/aws/aws-sdk-go-v2/service/s3"
-	"github.com/aws/smithy-go/logging"
 
 	"ursula/core/objstore"
+	"ursula/infra/aws/awsconfig"
 )
 
 // anyRegion is the signing region for a custom endpoint without a configured region. Such stores
@@ -57,19 +55,16 @@ func open(ctx context.Context, o Options, n network) (*Store, error) {
 	if o.Bucket == "" {
 		return nil, errors.New("s3: the name of the bucket is missing")
 	}
-	// The SDK's log is discarded, because what matters comes as an error.
-	settings, err := config.LoadDefaultConfig(ctx, config.WithLogger(logging.Nop{}))
+	settings, err := awsconfig.Load(ctx, o.Region)
 	if err != nil {
 		return nil, fmt.Errorf("s3: %w", err)
 	}
-	settings.Region = cmp.Or(o.Region, settings.Region)
 	if settings.Region == "" {
 		if o.Endpoint == "" {
 			return nil, errors.New("s3: the region of the bucket is missing: set --s3-region or AWS_REGION")
 		}
 		settings.Region = anyRegion
 	}
-	settings.Credentials = hintingProvider{settings.Credentials}
 	b := &Store{options: o, transport: n.transport(settings.HTTPClient)}
 	if prefix := strings.Trim(o.Prefix, "/"); prefix != "" {
 		b.prefix = prefix + "/"
@@ -97,19 +92,6 @@ func (b *Store) configure(o *s3.Options) {
 		// The SDK's checksum needs aws-chunked. Uploads carry Content-MD5 instead.
 		o.RequestChecksumCalculation = aws.RequestChecksumCalculationWhenRequired
 	}
-}
-
-// hintingProvider adds advice to the error when the default chain finds no credentials.
-type hintingProvider struct{ aws.CredentialsProvider }
-
-// Retrieve implements aws.CredentialsProvider.
-func (e hintingProvider) Retrieve(ctx context.Context) (aws.Credentials, error) {
-	found, err := e.CredentialsProvider.Retrieve(ctx)
-	if err != nil {
-		err = fmt.Errorf("there are no credentials: set AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY, "+
-			"or give this machine a role: %w", err)
-	}
-	return found, err
 }
 
 // noRedirect does not follow redirects, because a signature is valid for only one host.

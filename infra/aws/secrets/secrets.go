@@ -13,12 +13,11 @@ import (
 	"fmt"
 
 	"github.com/aws/aws-sdk-go-v2/aws"
-	"github.com/aws/aws-sdk-go-v2/config"
 	"github.com/aws/aws-sdk-go-v2/service/secretsmanager"
 	"github.com/aws/aws-sdk-go-v2/service/secretsmanager/types"
-	"github.com/aws/smithy-go/logging"
 
 	"ursula/core/objstore"
+	"ursula/infra/aws/awsconfig"
 )
 
 // Secret is a secret by its name. Its methods may be called concurrently.
@@ -29,8 +28,7 @@ type Secret struct {
 
 // Open returns a secret without sending a request. An empty region is that of the environment.
 func Open(ctx context.Context, name, region string) (*Secret, error) {
-	// The default logger writes to standard error directly.
-	settings, err := config.LoadDefaultConfig(ctx, config.WithRegion(region), config.WithLogger(logging.Nop{}))
+	settings, err := awsconfig.Load(ctx, region)
 	if err != nil {
 		return nil, fmt.Errorf("secrets: %w", err)
 	}

@@ -14,10 +14,10 @@ import (
 
 	"github.com/aws/aws-sdk-go-v2/aws"
 	"github.com/aws/aws-sdk-go-v2/aws/retry"
-	"github.com/aws/aws-sdk-go-v2/config"
 	api "github.com/aws/aws-sdk-go-v2/service/xray"
-	"github.com/aws/smithy-go/logging"
 	sdktrace "go.opentelemetry.io/otel/sdk/trace"
+
+	"ursula/infra/aws/awsconfig"
 )
 
 const (
@@ -30,7 +30,7 @@ type Exporter struct{ client *api.Client }
 
 // Open returns an Exporter with the region and credentials of the environment. It sends no request.
 func Open(ctx context.Context) (*Exporter, error) {
-	settings, err := config.LoadDefaultConfig(ctx, config.WithLogger(logging.Nop{}))
+	settings, err := awsconfig.Load(ctx, "")
 	if err != nil {
 		return nil, fmt.Errorf("xray: %w", err)
 	}
