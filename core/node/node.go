@@ -458,21 +458,27 @@ func (n *Node) Close() (err error) {
 	return err
 }
 
+// ErrNoFinalCheckpoint says that a node has stopped, and that only its data directory is known to
+// have all acknowledged writes.
+var ErrNoFinalCheckpoint = errors.New("the object store lacks the latest changes; keep this data directory")
+
 // Shutdown is Close with a final checkpoint of each group that this node was the last to lead, even
-// if the group has lost its quorum. It gives the checkpoints up when ctx ends. Their failure is
-// only logged, since the data directory has everything.
+// if the group has lost its quorum. It gives the checkpoints up when ctx ends. If nothing else has
+// failed, the error then wraps ErrNoFinalCheckpoint.
 func (n *Node) Shutdown(ctx context.Context) (err error) {
 	n.closing.Do(func() {
 		n.stopWorkers()
 		if n.store.checkpoints() {
 			splitHost{n.host}.electChildren(ctx)
 		}
+		var checkpointErr error
 		err = n.close(func() {
-			n.store.finish(ctx)
+			checkpointErr = n.store.finish(ctx)
 			if n.Durable() && n.options.Cluster == nil {
 				_ = n.indexer.save(ctx) // the log has everything
 			}
 		})
+		err = cmp.Or(err, checkpointErr)
 	})
 	return err
 }

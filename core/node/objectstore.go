@@ -225,9 +225,9 @@ func (s *objectStore) awaitCheckpoint(ctx context.Context, g *replica.Group) boo
 func (s *objectStore) checkpoints() bool { return s.guard != nil && !s.guard.Stopped() }
 
 // finish writes a final checkpoint of each group that this node was the last to lead.
-func (s *objectStore) finish(ctx context.Context) {
+func (s *objectStore) finish(ctx context.Context) error {
 	if !s.checkpoints() {
-		return
+		return nil
 	}
 	terms := make(map[uint32]uint64)
 	for _, c := range s.all() {
@@ -238,10 +238,13 @@ func (s *objectStore) finish(ctx context.Context) {
 		}
 	}
 	if err := s.flusher.Finish(ctx, terms); err != nil {
-		s.log.Error("the object store lacks the latest changes; keep this data directory", "err", err)
-	} else if len(terms) > 0 {
+		s.log.Error(ErrNoFinalCheckpoint.Error(), "err", err)
+		return fmt.Errorf("%w: %w", ErrNoFinalCheckpoint, err)
+	}
+	if len(terms) > 0 {
 		s.log.Info("final checkpoint written", "groups", len(terms))
 	}
+	return nil
 }
 
 // maxTracedWrites limits the writes that the trace of a flush links to.

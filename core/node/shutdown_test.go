@@ -82,7 +82,7 @@ func TestShutdownEndsWhenTheStoreHangs(t *testing.T) {
 		writeSome(t, n.Node)
 		l.hangs.Store(true)
 		began := time.Now()
-		if shutDown(t, n.Node); time.Since(began) > 16*time.Second {
+		if shutDownWith(t, n.Node, ErrNoFinalCheckpoint); time.Since(began) > 16*time.Second {
 			t.Errorf("the stop took %v of the bubble's time", time.Since(began))
 		}
 		l.hangs.Store(false)

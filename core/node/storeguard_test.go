@@ -144,10 +144,16 @@ func (g *guarded) tryAppend(t *testing.T) error {
 
 func shutDown(t *testing.T, n *Node) {
 	t.Helper()
+	shutDownWith(t, n, nil)
+}
+
+// shutDownWith requires that a shutdown ends with an error, or with none if want is nil.
+func shutDownWith(t *testing.T, n *Node, want error) {
+	t.Helper()
 	ctx, cancel := context.WithTimeout(t.Context(), 15*time.Second)
 	defer cancel()
-	if err := n.Shutdown(ctx); err != nil {
-		t.Errorf("Shutdown: %v", err)
+	if err := n.Shutdown(ctx); !errors.Is(err, want) {
+		t.Errorf("Shutdown: got %v, want %v", err, want)
 	}
 }
 
@@ -213,13 +219,13 @@ func TestADiskRollbackDuringAnOutageLeavesTheStoreAlone(t *testing.T) {
 				l.down.Store(outage == "down")
 				l.hangs.Store(outage == "hangs")
 				for range 5 {
-					o := l.options(t, older)
+					o, want := l.options(t, older), ErrNoFinalCheckpoint
 					if outage == "not configured" {
-						o.Objects, o.CheckpointEvery = objectsOn(older, RaftWAL), 0
+						o.Objects, o.CheckpointEvery, want = objectsOn(older, RaftWAL), 0, nil
 					}
 					n := open(t, o)
 					appendToAll(t, n, 2000)
-					shutDown(t, n)
+					shutDownWith(t, n, want)
 				}
 				l.hangs.Store(false)
 				l.down.Store(true)
@@ -246,7 +252,7 @@ func TestAStopDuringTheComparisonAcknowledgesNothing(t *testing.T) {
 		appended := make(chan error)
 		go func() { appended <- n.tryAppend(t) }()
 		synctest.Wait()
-		shutDown(t, n.Node)
+		shutDownWith(t, n.Node, ErrNoFinalCheckpoint)
 		if <-appended == nil {
 			t.Error("an append was acknowledged")
 		}

@@ -19,6 +19,7 @@ import (
 
 	"ursula/cmd/ursula/coldstore"
 	"ursula/cmd/ursula/config"
+	"ursula/core/node"
 	"ursula/integration/lib/harness"
 	"ursula/integration/lib/s3server"
 	"ursula/integration/lib/testtier"
@@ -130,7 +131,8 @@ func runTuned(t *testing.T, tune func(i int, s *Server), configs ...config.Confi
 		tune(i, s)
 		var ended sync.WaitGroup
 		ended.Go(func() {
-			if err := s.run(ctx, greeted[i]); err != nil {
+			// Some tests end while the object store is broken.
+			if err := s.run(ctx, greeted[i]); err != nil && !errors.Is(err, node.ErrNoFinalCheckpoint) {
 				t.Errorf("server %d: %v", i, err)
 				close(greeted[i])
 			}
