@@ -155,7 +155,7 @@ cluster_status() {
         }
         finding="ursula ctl cluster status on $1: $reply"
         case $reply in
-        Success*) return 0 ;;
+        Success* | Failed*"not healthy"*) return 0 ;;
         Pending* | InProgress* | Delayed*) ;;
         *) break ;;
         esac

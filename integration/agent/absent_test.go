@@ -21,10 +21,10 @@ func TestAMachineNeverLaunches(t *testing.T) {
 	awaitVerdict := func(want string) {
 		await(t, func(ctx context.Context) error {
 			said, err := harness.TryCommand(ctx, nil, "ctl", "cluster", "status", "--admin", "http://"+s.at["a"].admin)
-			if err == nil && !strings.Contains(said, "\n"+want) {
-				return fmt.Errorf("the status lacks %q:\n%s", want, said)
+			if !strings.Contains(said, "\n"+want) || (err == nil) != strings.Contains(said, "\nhealthy\n") {
+				return fmt.Errorf("want %q and the matching exit status, got %v:\n%s", want, err, said)
 			}
-			return err
+			return nil
 		})
 	}
 	await(t, func(ctx context.Context) error { return s.at["a"].whole(ctx, 2) })

@@ -93,6 +93,14 @@ func (c command) polls() bool {
 	return regexp.MustCompile(`cluster status|/readyz|# after `).MatchString(c.script)
 }
 
+// exitStatus returns the exit status that the page implies.
+func (c command) exitStatus() string {
+	if strings.Contains(c.output, "not healthy") {
+		return "1"
+	}
+	return "0"
+}
+
 // matches compares actual output with the page. "..." matches any text, white space may differ,
 // and so may the values that change from run to run. A page may omit and reorder HTTP headers.
 // curl succeeds whatever the status is, so where a page shows no output, the refusals in it must be

@@ -273,7 +273,7 @@ func (s *site) run(c command) {
 		if status != "" || output == "" {
 			output = s.read("output")
 		}
-		if status == "0" && c.matches(output) {
+		if status == c.exitStatus() && c.matches(output) {
 			return
 		}
 		if status == "" {

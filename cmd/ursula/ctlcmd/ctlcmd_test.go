@@ -175,14 +175,14 @@ NODE  ADDRESS         STATE   SINCE                ANSWERS  LEADS  VOTES  LEARNS
 2     127.0.0.2:5437  active  1970-01-01 00:00:00  yes      2      6      0       0    -
 3     127.0.0.3:5437  active  1970-01-01 00:00:00  no       2      6      0       0    -
 `
-	if out, _, err := shell(t, "cluster", "status", "--admin", urls); err != nil || out != want {
+	if out, _, err := shell(t, "cluster", "status", "--admin", urls); !errors.Is(err, errUnhealthy) || out != want {
 		t.Errorf("%v\n%s", err, out)
 	}
 	out, _, err := shell(t, "cluster", "status", "--admin", urls, "--groups")
-	if row := "\nGROUP  LEADER  VOTERS  LEARNERS  LAG\n0      1       1,2,3   -         0\n"; err != nil || !strings.Contains(out, row) {
+	if row := "\nGROUP  LEADER  VOTERS  LEARNERS  LAG\n0      1       1,2,3   -         0\n"; !errors.Is(err, errUnhealthy) || !strings.Contains(out, row) {
 		t.Errorf("%v\n%s", err, out)
 	}
-	if out, _, err := shell(t, "cluster", "status", "--admin", urls, "--json"); err != nil || !strings.Contains(out, `"reachable": false`) {
+	if out, _, err := shell(t, "cluster", "status", "--admin", urls, "--json"); !errors.Is(err, errUnhealthy) || !strings.Contains(out, `"reachable": false`) {
 		t.Errorf("%v\n%s", err, out)
 	}
 }

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"encoding/json"
+	"errors"
 	"fmt"
 	"io"
 	"slices"
@@ -20,11 +21,14 @@ import (
 	"ursula/core/base/quantity"
 )
 
+var errUnhealthy = errors.New("the status has problems")
+
 func newStatus(c *connection) *cobra.Command {
 	var asJSON, groups bool
 	cmd := &cobra.Command{
 		Use:   "status",
 		Short: "Show problems, members, groups and changes in progress",
+		Long:  "Show problems, members, groups and changes in progress. The exit status is 1 unless the cluster is healthy, also with --json.",
 		Args:  usage.Args(cobra.NoArgs),
 	}
 	cmd.RunE = func(cmd *cobra.Command, _ []string) error {
@@ -39,9 +43,14 @@ func newStatus(c *connection) *cobra.Command {
 		if asJSON {
 			encoder := json.NewEncoder(cmd.OutOrStdout())
 			encoder.SetIndent("", "  ")
-			return encoder.Encode(withVerdict(s))
+			err = encoder.Encode(withVerdict(s))
+		} else {
+			err = printStatus(cmd.OutOrStdout(), s, groups)
 		}
-		return printStatus(cmd.OutOrStdout(), s, groups)
+		if err == nil && len(admin.Problems(s)) > 0 {
+			return errUnhealthy
+		}
+		return err
 	}
 	cmd.Flags().BoolVar(&asJSON, "json", false, "print everything as JSON")
 	cmd.Flags().BoolVar(&groups, "groups", false, "list all groups, not only those with changes in progress")
