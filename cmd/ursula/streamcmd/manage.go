@@ -25,7 +25,6 @@ type createFlags struct {
 	options   client.CreateOptions
 	expiresAt string
 	data      string
-	hasData   bool // the request has initial data
 }
 
 func newCreate(c *connection) *cobra.Command {
@@ -33,7 +32,7 @@ func newCreate(c *connection) *cobra.Command {
 	cmd := c.command("create", "Create a stream; succeeds if it exists with the same settings",
 		func(cmd *cobra.Command, s *client.Stream) error { return f.run(cmd, s) })
 	cmd.Long = `Create a stream, and print the offset after its initial data. The command also succeeds if the stream exists with the
-same settings.
+same settings, and begins with that data.
 
 The initial data is --data, or standard input if that is a pipe or a file. In a 'while read' loop, add </dev/null, or the
 command stores the loop's input.`
@@ -60,8 +59,10 @@ func (f *createFlags) run(cmd *cobra.Command, s *client.Stream) error {
 	isJSON := client.IsJSON(f.options.ContentType)
 	err := streamappend.SendWhole(cmd.Context(), in, isJSON, func(open func() io.Reader) (err error) {
 		n, _ := open().Read(make([]byte, 1)) // CreateFrom reports an error
-		f.hasData = n > 0
 		info, created, err = s.CreateFrom(cmd.Context(), f.options, open)
+		if err == nil && !created && n > 0 {
+			return requireInitialData(cmd.Context(), s, open(), isJSON)
+		}
 		return err
 	})
 	if read := in.count.Load(); shared && read > 0 {
@@ -94,9 +95,7 @@ func (f *createFlags) create(cmd *cobra.Command, s *client.Stream) error {
 }
 
 func (f *createFlags) report(cmd *cobra.Command, info client.Info, created bool) error {
-	if !created && f.hasData {
-		fmt.Fprintln(cmd.ErrOrStderr(), "the stream existed already, so the data was not appended")
-	} else if !created {
+	if !created {
 		fmt.Fprintln(cmd.ErrOrStderr(), "the stream existed already")
 	}
 	return printOffset(cmd, info.Next)

@@ -36,6 +36,9 @@ func TestTokenAndUnknownParametersGoWithEveryRequest(t *testing.T) {
 		w.Header().Set("Content-Type", typeText)
 		w.Header().Set("Stream-Next-Offset", "1")
 		w.Header().Set("Stream-Closed", "true")
+		if r.Method == http.MethodGet {
+			io.WriteString(w, "x")
+		}
 	}))
 	defer server.Close()
 	for _, name := range []string{"create", "append", "read", "tail", "head", "close", "delete"} {
@@ -69,7 +72,6 @@ func TestInputWithoutEffectIsReported(t *testing.T) {
 		"read URL --attempts 0":                                           "means the default",
 		"read " + strings.Replace(url, "//", "//ann@", 1) + "?token=t":    "a token is sent instead",
 		"append URL --lines --producer=":                                  "--producer is empty",
-		"create URL --content-type text/plain":                            "the data was not appended",
 		"create URL2 --ttl 0":                                             "no time to live",
 		"ls chat/* --server " + strings.TrimSuffix(s.root, "/v1/stream/"): "not a pattern",
 	} {
