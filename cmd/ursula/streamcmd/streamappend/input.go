@@ -5,6 +5,7 @@ import (
 	"bytes"
 	"context"
 	"encoding/json"
+	"encoding/json/jsontext"
 	"errors"
 	"fmt"
 	"io"
@@ -159,7 +160,8 @@ func isJSONLines(head []byte) bool {
 func jsonValues(in io.Reader) items {
 	return func(yield func(item, error) bool) {
 		limited := &limitedReader{R: in}
-		r := valueReader{decoder: json.NewDecoder(limited)}
+		// The server accepts and stores what these options allow.
+		r := valueReader{decoder: jsontext.NewDecoder(limited, jsontext.AllowDuplicateNames(true), jsontext.AllowInvalidUTF8(true))}
 		for {
 			limited.N = maxItem
 			message, err := r.next()
@@ -195,22 +197,24 @@ func (r *limitedReader) Read(p []byte) (int, error) {
 
 // valueReader reads the messages of jsonValues one at a time.
 type valueReader struct {
-	decoder          *json.Decoder
-	started, inArray bool
+	decoder *jsontext.Decoder
+	started bool
 }
 
-func (r *valueReader) next() (message json.RawMessage, err error) {
+func (r *valueReader) next() ([]byte, error) {
 	d := r.decoder
-	for !d.More() || !r.inArray && r.peek() == '[' {
-		if _, err := d.Token(); err != nil {
-			return nil, r.cutShort(err)
+	for r.atBracket() {
+		if _, err := d.ReadToken(); err != nil {
+			return nil, err
 		}
-		r.started, r.inArray = true, !r.inArray
+		r.started = true
 	}
-	if err := d.Decode(&message); err != nil {
-		return nil, r.cutShort(err)
+	message, err := d.ReadValue()
+	if err != nil {
+		return nil, err
 	}
-	if !r.inArray && message[0] != '{' && (r.started || d.More()) {
+	message = message.Clone() // the decoder reuses its buffer
+	if d.StackDepth() == 0 && message.Kind() != '{' && (r.started || !r.atEnd()) {
 		// Without this check, 2030-01-31 would be four numbers.
 		return nil, errors.New("the input is neither one value nor JSON Lines")
 	}
@@ -218,18 +222,18 @@ func (r *valueReader) next() (message json.RawMessage, err error) {
 	return message, nil
 }
 
-// peek returns the first byte of the value that More has found.
-func (r *valueReader) peek() byte {
-	var first [1]byte
-	_, _ = r.decoder.Buffered().Read(first[:]) // More has buffered it
-	return first[0]
+// atBracket reports whether an array of messages begins or ends next.
+func (r *valueReader) atBracket() bool {
+	if r.decoder.StackDepth() == 0 {
+		return r.decoder.PeekKind() == '['
+	}
+	return r.decoder.PeekKind() == ']'
 }
 
-func (r *valueReader) cutShort(err error) error {
-	if r.inArray && errors.Is(err, io.EOF) {
-		return io.ErrUnexpectedEOF
-	}
-	return err
+// atEnd reports whether only white space is left. Otherwise it consumes a token.
+func (r *valueReader) atEnd() bool {
+	_, err := r.decoder.ReadToken()
+	return err == io.EOF
 }
 
 // JSONBody returns a request body with the messages of text, which is empty if there are none. An

@@ -34,6 +34,25 @@ func TestARewoundRequestNeverEndsAndLosesNoInput(t *testing.T) {
 	}
 }
 
+func TestJSONBodyIgnoresWhiteSpaceAndHidesNoMistake(t *testing.T) {
+	for text, want := range map[string]string{
+		"[\n 1,\n 2\n]\n[\n 3\n]\n": "[1,2,3]",
+		"\n {\n}\n\t[\n[1]\n]":      "[{\n},[1]]",
+		"[\n] [\n]":                 "",
+		" \n":                       "",
+		"{\"a\":1,\n\"a\":2} [\n3]": "[{\"a\":1,\n\"a\":2},3]",
+	} {
+		if got, err := JSONBody([]byte(text)); err != nil || string(got) != want {
+			t.Errorf("%q gives %q, %v; want %q", text, got, err, want)
+		}
+	}
+	for _, invalid := range []string{"[", "[ ", "]", "[]]", "[,]", "[1,]", "[1,", "[[", "{", "[}", "[],", "1 2", "1]", "[] 1", "2030-01-31", `"`, "\x00"} {
+		if got, _ := JSONBody([]byte(invalid)); string(got) != invalid {
+			t.Errorf("%q gives %q, which the server would not refuse", invalid, got)
+		}
+	}
+}
+
 func TestAMessageThatIsTooLongIsRefused(t *testing.T) {
 	testtier.Large(t)
 	var last error
