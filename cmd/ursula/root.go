@@ -1,6 +1,7 @@
 package main
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -43,11 +44,12 @@ func run(ctx context.Context, args []string, stdin io.Reader, stdout, stderr io.
 	root := newRoot()
 	root.SetArgs(args)
 	root.SetIn(stdin)
-	root.SetOut(stdout)
+	output := &checkedOutput{out: stdout}
+	root.SetOut(output)
 	root.SetErr(stderr)
 	warnOfVariables(root, args)
 	cmd, err := root.ExecuteContextC(ctx)
-	if err == nil {
+	if err = cmp.Or(err, output.err()); err == nil {
 		return exitOK
 	}
 	fmt.Fprintf(stderr, "ursula: %v\n", err)
@@ -85,6 +87,7 @@ func newRoot() *cobra.Command {
 		benchcmd.New(),
 		newVersionCommand(),
 	)
+	usage.CheckPathFlags(root)
 	root.SetVersionTemplate(versionLine())
 	root.SetFlagErrorFunc(func(_ *cobra.Command, err error) error { return usage.Wrap(err) })
 	return root

@@ -69,7 +69,7 @@ func newDatasyncCommand() *cobra.Command {
 		Short: "Measure a baseline: synced writes to a file",
 		Args:  usage.Args(cobra.NoArgs),
 	}
-	cmd.Flags().StringVar(&w.Dir, "dir", ".", "directory on the disk to measure")
+	cmd.Flags().StringVar(&w.Dir, "dir", ".", "`directory` on the disk to measure")
 	cmd.Flags().Var(sizeFlag(&w.Payload, 512), "payload", "size of each write")
 	opts.add(cmd.Flags())
 	cmd.RunE = func(cmd *cobra.Command, _ []string) error {

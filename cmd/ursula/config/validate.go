@@ -30,6 +30,7 @@ const maxProducers = 100_000
 func (c Config) Validate() error {
 	return errors.Join(
 		c.validateAddresses(),
+		c.validatePaths(),
 		c.validateAccess(),
 		c.validateStorage(),
 		c.validateTimes(),

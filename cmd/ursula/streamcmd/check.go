@@ -52,6 +52,9 @@ responses, and for a wrong max-age only in catch-up reads.`,
 			if err := checkNameFlags(cmd, args); err != nil {
 				return err
 			}
+			if !isURL(args[0]) && beginsWithHost(args[0]) && !cmd.Flags().Changed("server") {
+				return usage.Errorf("a URL begins with http:// or https://. To check a name that looks like a host, give --server")
+			}
 			u, err := c.resolve(cmd, args[0])
 			if _, malformed := errors.AsType[*url.Error](err); malformed || err == nil && (u.Host == "" || u.Scheme != "http" && u.Scheme != "https") {
 				// The URL is not quoted, because it may have a password.

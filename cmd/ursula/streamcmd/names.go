@@ -17,6 +17,12 @@ import (
 // isURL tells a URL from a stream's name, which has no empty segment.
 func isURL(argument string) bool { return strings.Contains(argument, "://") }
 
+// beginsWithHost reports whether the first segment of a name may be meant as a host or an address.
+func beginsWithHost(name string) bool {
+	first, _, _ := strings.Cut(name, "/")
+	return strings.ContainsAny(first, ".:") || first == "localhost"
+}
+
 // resolve returns the URL of a stream that an argument names: by its URL, or as ls prints it.
 func (c *connection) resolve(cmd *cobra.Command, argument string) (*url.URL, error) {
 	if isURL(argument) {

@@ -76,9 +76,12 @@ func WarnEmpty(cmd *cobra.Command, names ...string) {
 	}
 }
 
-// BaseURL refuses a query or fragment in the value of a flag that names a server. The error does
-// not repeat them, because they may contain a token.
+// BaseURL checks the value of a flag that names a server: it has a scheme, and no query or
+// fragment. The error does not repeat those, because they may contain a token.
 func BaseURL(flag, rawURL string) error {
+	if !strings.Contains(rawURL, "://") {
+		return Errorf("--%s is a URL, and begins with http:// or https://", flag)
+	}
 	if i := strings.IndexAny(rawURL, "?#"); i >= 0 {
 		base := rawURL[:i]
 		if u, err := url.Parse(base); err == nil {
