@@ -5,27 +5,25 @@ import (
 	"crypto/subtle"
 	"errors"
 	"fmt"
-	"net"
 	"net/http"
-	"net/netip"
-	"slices"
 	"strings"
 	"time"
 
 	"ursula/core/httpapi/access"
+	"ursula/core/httpapi/hosts"
 	"ursula/core/httpapi/problem"
 )
 
 // Guard serves the requests to an admin port that policy allows. Web pages that an
 // operator has open are kept away from it: Guard refuses cross-site requests and,
 // against DNS rebinding, requests whose Host is neither an IP address, nor localhost,
-// nor one of hosts.
-func Guard(hosts []string, policy access.Policy, next http.Handler) http.Handler {
-	return Protect(hosts, allowed(policy, next))
+// nor one of names.
+func Guard(names []string, policy access.Policy, next http.Handler) http.Handler {
+	return Protect(names, allowed(policy, next))
 }
 
 // Protect is Guard without the policy check, for a handler that does its own.
-func Protect(hosts []string, next http.Handler) http.Handler {
+func Protect(names []string, next http.Handler) http.Handler {
 	crossSite := refusal("cross-site", "web pages of other sites may not use the admin port")
 	protection := http.NewCrossOriginProtection()
 	protection.SetDenyHandler(crossSite)
@@ -33,7 +31,7 @@ func Protect(hosts []string, next http.Handler) http.Handler {
 	unknown := refusal("unknown-host", "the Host header is neither an IP address nor localhost: use one of these, or name the host in --admin-hosts")
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		switch {
-		case !knownHost(r.Host, hosts):
+		case !hosts.IsOwn(r.Host, names):
 			unknown.ServeHTTP(w, r)
 		case embedded(r):
 			crossSite.ServeHTTP(w, r)
@@ -78,17 +76,6 @@ func refuseAccess(w http.ResponseWriter, err error) {
 // read the response, but the server would do the work.
 func embedded(r *http.Request) bool {
 	return r.Header.Get("Sec-Fetch-Site") == "cross-site" && r.Header.Get("Sec-Fetch-Mode") != "navigate"
-}
-
-func knownHost(host string, hosts []string) bool {
-	if name, _, err := net.SplitHostPort(host); err == nil {
-		host = name
-	}
-	host = strings.ToLower(strings.Trim(host, "[]"))
-	if _, err := netip.ParseAddr(host); err == nil {
-		return true
-	}
-	return host == "localhost" || slices.ContainsFunc(hosts, func(known string) bool { return strings.EqualFold(known, host) })
 }
 
 func refusal(code, detail string) http.Handler {

@@ -20,7 +20,7 @@ import (
 // browser.
 func (h *Handler) enter(response http.Header, r *http.Request) bool {
 	response["X-Content-Type-Options"] = noSniff
-	response["Cross-Origin-Resource-Policy"] = crossOrigin
+	h.originGuard.setResourcePolicy(response, r)
 	if r.Method == http.MethodGet || r.Header["Origin"] != nil {
 		h.readOrigins.set(response, r)
 	}
@@ -44,7 +44,7 @@ func (h *Handler) admit(response http.Header, r *http.Request) (admitted, error)
 	if r.Method == http.MethodOptions {
 		return admitted{static: preflight}, nil
 	}
-	if err := cmp.Or(h.writeOrigins.check(r), h.delegation.check(r)); err != nil {
+	if err := cmp.Or(h.originGuard.check(r), h.delegation.check(r)); err != nil {
 		return admitted{}, err
 	}
 	switch r.URL.Path {

@@ -1,17 +1,12 @@
 package httpapi
 
 import (
-	"errors"
-	"fmt"
 	"net/http"
-	"net/url"
 	"slices"
 	"strings"
 
 	"ursula/core/httpapi/origins"
 )
-
-var errOrigin = errors.New("web pages of this origin may not write here; --cors-origin names those that may")
 
 // readOrigins decides from which origins a browser's scripts may read responses (CORS).
 type readOrigins struct {
@@ -78,42 +73,4 @@ func isFieldList(text string) bool {
 		letter := 'a' <= c|0x20 && c|0x20 <= 'z'
 		return !letter && !strings.ContainsRune("0123456789-_.!#$%&'*+^`|~, ", c)
 	}) < 0
-}
-
-// writeOrigins decides which web pages may write to the server. CORS alone does not stop such
-// writes: a browser sends some cross-origin requests without a preflight, and then only hides the
-// response from the web page. A client that sends no Origin header is not a browser, so it may
-// write.
-type writeOrigins struct {
-	protection *http.CrossOriginProtection
-	trusted    origins.Set
-}
-
-// newWriteOrigins allows writes from web pages with any of these origins: the server's own, that of
-// the public URL, and those in the allowed list. If the list contains "*", every origin may write.
-func newWriteOrigins(allowed []string, public string) writeOrigins {
-	if slices.Contains(allowed, AllOrigins) {
-		return writeOrigins{}
-	}
-	return writeOrigins{http.NewCrossOriginProtection(), origins.NewSet(append(slices.Clip(allowed), originOf(public))...)}
-}
-
-func originOf(address string) string {
-	u, err := url.Parse(address)
-	if err != nil {
-		return ""
-	}
-	return u.Scheme + "://" + u.Host
-}
-
-// check returns errOrigin for a write from a web page whose origin is not allowed.
-func (ws writeOrigins) check(r *http.Request) error {
-	if ws.protection == nil || ws.protection.Check(r) == nil {
-		return nil
-	}
-	origin, _ := header(r.Header, "Origin")
-	if ws.trusted.Contains(origin) {
-		return nil
-	}
-	return fmt.Errorf("origin %.100q: %w", origin, errOrigin)
 }

@@ -23,13 +23,13 @@ import (
 // Handler itself only routes requests. Each kind of request has its own handler type, and New
 // creates those handlers.
 type Handler struct {
-	tracker      *requestTracker
-	readOrigins  readOrigins
-	writeOrigins writeOrigins
-	auth         authorizer
-	delegation   delegation
-	errs         errorWriter
-	elsewhere    func(http.ResponseWriter, *http.Request) error // Options.Elsewhere
+	tracker     *requestTracker
+	readOrigins readOrigins
+	originGuard *originGuard
+	auth        authorizer
+	delegation  delegation
+	errs        errorWriter
+	elsewhere   func(http.ResponseWriter, *http.Request) error // Options.Elsewhere
 
 	reads   *readHandler
 	appends *appender
@@ -75,13 +75,13 @@ func New(opts Options) *Handler {
 	)
 	requests.lowMemory, responses.lowMemory, responses.waiting = o.Short, o.Short, quota.NewCounter(o.Waiting)
 	h := &Handler{
-		tracker:      tracker,
-		auth:         auth,
-		delegation:   o.AccessSettings,
-		errs:         errs,
-		elsewhere:    o.Elsewhere,
-		readOrigins:  newReadOrigins(o.Origins, o.Credentials),
-		writeOrigins: newWriteOrigins(o.Origins, o.PublicURL),
+		tracker:     tracker,
+		auth:        auth,
+		delegation:  o.AccessSettings,
+		errs:        errs,
+		elsewhere:   o.Elsewhere,
+		readOrigins: newReadOrigins(o.Origins, o.Credentials),
+		originGuard: newOriginGuard(&o),
 	}
 	h.reads = &readHandler{
 		auth:      auth,
@@ -250,6 +250,9 @@ func (h *Handler) forward(w http.ResponseWriter, r *http.Request) error {
 // route serves a request by its path. If it returns an error, it has written nothing.
 func (h *Handler) route(w http.ResponseWriter, r *http.Request) error {
 	in, err := h.admit(w.Header(), r)
+	if err != nil || r.Method == http.MethodOptions {
+		h.originGuard.logForeign(r)
+	}
 	if err != nil {
 		return err
 	}

@@ -79,6 +79,7 @@ var (
 	no               = []string{"false"}
 	noSniff          = []string{"nosniff"}
 	crossOrigin      = []string{"cross-origin"}
+	sameOrigin       = []string{"same-origin"}
 	sandboxed        = []string{"sandbox"}
 	noReferrer       = []string{"no-referrer"}
 	noStore          = []string{"no-store"}
@@ -88,6 +89,7 @@ var (
 	byAccept         = []string{"Accept"}
 	byLastEvent      = []string{"Last-Event-ID"}
 	byOrigin         = []string{"Origin"}
+	byReferer        = []string{"Referer"}
 	byRequestHeaders = []string{"Access-Control-Request-Headers"}
 	byAuthorization  = []string{"Authorization"}
 	allow            = []string{methods}

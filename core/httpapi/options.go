@@ -115,8 +115,11 @@ type Options struct {
 	Private      bool // forbid shared caches to keep pages
 
 	// Origins lists the origins of the web pages that may read and write. The default, "*", allows
-	// all.
+	// all. The item origins.Loopback allows the pages on loopback.
 	Origins []string
+	// RefuseForeignReads refuses the reads of other pages, and not only their writes. Set it if
+	// clients need no credential: a page could embed a stream, and its read would renew a TTL.
+	RefuseForeignReads bool
 	// Credentials lets browsers send cookies and client certificates, unless Origins has "*".
 	Credentials bool
 	// PublicURL is the server's URL, for Location headers; its origin may write even if not in

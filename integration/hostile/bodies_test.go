@@ -20,7 +20,7 @@ const mib = 1 << 20
 
 // posting is the head of an append that announces a body.
 func posting(stream string, length int) string {
-	return fmt.Sprintf("POST /v1/stream/%s HTTP/1.1\r\nHost: x\r\nContent-Type: application/octet-stream\r\nContent-Length: %d\r\n\r\n",
+	return fmt.Sprintf("POST /v1/stream/%s HTTP/1.1\r\nHost: localhost\r\nContent-Type: application/octet-stream\r\nContent-Length: %d\r\n\r\n",
 		stream, length)
 }
 
@@ -43,7 +43,7 @@ func TestStalledBodiesLeaveRoom(t *testing.T) {
 		},
 		"eight of unknown length": func(t *testing.T, s *harness.Server) {
 			for range 8 {
-				say(t, s, "POST /v1/stream/beside HTTP/1.1\r\nHost: x\r\nContent-Type: application/octet-stream\r\n"+
+				say(t, s, "POST /v1/stream/beside HTTP/1.1\r\nHost: localhost\r\nContent-Type: application/octet-stream\r\n"+
 					"Transfer-Encoding: chunked\r\n\r\n1000000\r\n"+half)
 			}
 		},
@@ -144,7 +144,7 @@ func TestEveryRequestEnds(t *testing.T) {
 			begin(address, line+" HTTP/1.1\r\nHost: "+address+"\r\nContent-Length: 70000\r\n\r\n", "x")
 		}
 		begin(address, "GET / HT", "")
-		begin(address, "GET / HTTP/1.1\r\nHost: x\r\n", "A: b\r\n")
+		begin(address, "GET / HTTP/1.1\r\nHost: localhost\r\n", "A: b\r\n")
 	}
 	for range count {
 		if failure := <-ended; failure != "" {

@@ -59,7 +59,7 @@ func TestTheConnectionAboveTheLimit(t *testing.T) {
 		reader := follow(ctx, t, server, "followed")
 		readers = append(readers, reader)
 	}
-	const request = "HEAD /v1/stream/followed HTTP/1.1\r\nHost: x\r\n\r\n"
+	const request = "HEAD /v1/stream/followed HTTP/1.1\r\nHost: localhost\r\n\r\n"
 	for range 3 * limit {
 		served(ctx, t, func() (int, http.Header, error) {
 			answer, err := http.ReadResponse(bufio.NewReader(say(t, server, request)), nil)
@@ -70,7 +70,7 @@ func TestTheConnectionAboveTheLimit(t *testing.T) {
 		})
 	}
 	for range limit - len(readers) { // a response that is not taken keeps its connection, too
-		c := say(t, server, "GET /v1/stream/large?offset=-1 HTTP/1.1\r\nHost: x\r\n\r\n")
+		c := say(t, server, "GET /v1/stream/large?offset=-1 HTTP/1.1\r\nHost: localhost\r\n\r\n")
 		if _, err := c.Read(make([]byte, 1)); err != nil {
 			t.Fatal(err)
 		}

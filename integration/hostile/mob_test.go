@@ -41,11 +41,11 @@ func misdeeds() []misdeed {
 			return err
 		}
 	}
-	get := func(target string) string { return "GET /v1/stream/" + target + " HTTP/1.1\r\nHost: x\r\n\r\n" }
+	get := func(target string) string { return "GET /v1/stream/" + target + " HTTP/1.1\r\nHost: localhost\r\n\r\n" }
 	deeds := []misdeed{
 		{name: "idle", clients: 200, commit: untilClosed(say(""))},
 		{name: "silent after a head", clients: 60, commit: untilClosed(say(posting("beside", 64<<10)))},
-		{name: "slow head", clients: 30, commit: dripping("GET /v1/stream/beside HTTP/1.1\r\nHost: x\r\nX-Slow: ")},
+		{name: "slow head", clients: 30, commit: dripping("GET /v1/stream/beside HTTP/1.1\r\nHost: localhost\r\nX-Slow: ")},
 		{name: "slow body", clients: 30, commit: dripping(posting("beside", mib))},
 		{name: "takes no answer", clients: 30, commit: untilReset(say(get("large")))},
 		{name: "takes no events", clients: 30, commit: untilReset(say(get("beside?offset=-1&live=sse")))},
@@ -63,15 +63,15 @@ func misdeeds() []misdeed {
 
 // games are requests that are wrong, or nearly.
 func games() []string {
-	const post = "POST /v1/stream/beside HTTP/1.1\r\nHost: x\r\n"
+	const post = "POST /v1/stream/beside HTTP/1.1\r\nHost: localhost\r\n"
 	return []string{
-		"GET /v1/stream/beside HTTP/1.1\r\nHost: x\r\nX-Long: " + strings.Repeat("x", mib) + "\r\n\r\n",
-		"GET /v1/stream/beside HTTP/1.1\r\nHost: x\r\n" + strings.Repeat("X-Many: x\r\n", 10_000) + "\r\n",
-		"GET /v1/stream/" + strings.Repeat("%2F", 10_000) + " HTTP/1.1\r\nHost: x\r\n\r\n",
+		"GET /v1/stream/beside HTTP/1.1\r\nHost: localhost\r\nX-Long: " + strings.Repeat("x", mib) + "\r\n\r\n",
+		"GET /v1/stream/beside HTTP/1.1\r\nHost: localhost\r\n" + strings.Repeat("X-Many: x\r\n", 10_000) + "\r\n",
+		"GET /v1/stream/" + strings.Repeat("%2F", 10_000) + " HTTP/1.1\r\nHost: localhost\r\n\r\n",
 		post + "Content-Length: 5\r\nTransfer-Encoding: chunked\r\n\r\n0\r\n\r\n",
 		post + "Content-Length: 5\r\nContent-Length: 6\r\n\r\nhello",
 		post + "Transfer-Encoding: chunked\r\n\r\nffffffffffffffff\r\n",
-		strings.Repeat("HEAD /v1/stream/beside HTTP/1.1\r\nHost: x\r\n\r\n", 1000),
+		strings.Repeat("HEAD /v1/stream/beside HTTP/1.1\r\nHost: localhost\r\n\r\n", 1000),
 		"\x16\x03\x01\x02\x00\x01\x00\x01\xfc\x03\x03",
 	}
 }

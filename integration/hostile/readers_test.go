@@ -61,7 +61,7 @@ func TestReadersThatDoNotRead(t *testing.T) {
 // askOverTCP reads the first line of an answer, and nothing more.
 func askOverTCP(t *testing.T, server *harness.Server, target string) {
 	t.Helper()
-	conn := say(t, server, "GET "+target+" HTTP/1.1\r\nHost: x\r\n\r\n")
+	conn := say(t, server, "GET "+target+" HTTP/1.1\r\nHost: localhost\r\n\r\n")
 	line, err := bufio.NewReaderSize(conn, 16).ReadString('\n')
 	if err != nil || !strings.Contains(line, " 200 ") {
 		t.Fatalf("%q, %v", line, err)

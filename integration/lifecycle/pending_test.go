@@ -32,7 +32,7 @@ func begin(ctx context.Context, t *testing.T, url, stream string) *pending {
 	if deadline, ok := ctx.Deadline(); ok {
 		_ = conn.SetDeadline(deadline) // a connection that was just made takes one
 	}
-	fmt.Fprintf(conn, "POST %s%s HTTP/1.1\r\nHost: ursula\r\nContent-Type: %s\r\n"+
+	fmt.Fprintf(conn, "POST %s%s HTTP/1.1\r\nHost: localhost\r\nContent-Type: %s\r\n"+
 		"Expect: 100-continue\r\nTransfer-Encoding: chunked\r\n\r\n", wire.Root, stream, wire.ContentType)
 	p := &pending{conn: conn, answer: bufio.NewReader(conn)}
 	line, err := p.answer.ReadString('\n')

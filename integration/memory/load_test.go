@@ -137,7 +137,7 @@ func (l *load) stallReaders(each, last int) {
 			}
 			l.t.Cleanup(func() { conn.Close() })
 			_ = conn.(*net.TCPConn).SetReadBuffer(4096)
-			fmt.Fprintf(conn, "GET %s?offset=%s HTTP/1.1\r\nHost: x\r\n\r\n", wire.Path(name), offset)
+			fmt.Fprintf(conn, "GET %s?offset=%s HTTP/1.1\r\nHost: localhost\r\n\r\n", wire.Path(name), offset)
 		}
 	}
 }

@@ -230,7 +230,7 @@ func TestUnfinishedHeadersDoNotKillAServer(t *testing.T) {
 		t.Cleanup(func() { conn.Close() })
 		conns = append(conns, conn)
 	}
-	head := []byte("GET /v1/stream/a HTTP/1.1\r\nHost: x\r\nLong: " + strings.Repeat("a", 63<<10))
+	head := []byte("GET /v1/stream/a HTTP/1.1\r\nHost: localhost\r\nLong: " + strings.Repeat("a", 63<<10))
 	for _, conn := range conns {
 		_, _ = conn.Write(head) // the server may have closed it
 	}

@@ -105,7 +105,7 @@ type Config struct {
 	// request arrived.
 	PublicURL  string
 	HTTPFront  HTTPFront
-	CORSOrigin string // origins of pages, separated by commas, or *
+	CORSOrigin string // origins of pages, separated by commas, or * or auto
 
 	CORSCredentials bool   // browsers may send cookies from these pages
 	TrustedProxies  string // networks, separated by commas
@@ -289,7 +289,7 @@ func Default() Config {
 		AdminListen:     "127.0.0.1:4438",
 		HTTPFront:       HTTPFast,
 		Console:         ConsoleAuto,
-		CORSOrigin:      httpapi.AllOrigins,
+		CORSOrigin:      autoOrigins,
 		Cache:           CachePublic,
 		Stale:           StaleRefuse,
 		Compress:        CompressOn,
@@ -380,13 +380,14 @@ func redactURLs(texts redact.Texts) func([]string, slog.Attr) slog.Attr {
 // the Lambda alike.
 func (c Config) Responses() httpapi.Options {
 	return httpapi.Options{
-		Private:        c.Cache == CachePrivate,
-		Uncached:       c.Cache == CacheOff,
-		Uncompressed:   c.Compress == CompressOff,
-		Origins:        c.CORSOrigins(),
-		Credentials:    c.CORSCredentials,
-		PublicURL:      c.PublicURL,
-		CompressSSE:    c.CompressSSE,
-		AccessSettings: c.Access.enabled(),
+		Private:            c.Cache == CachePrivate,
+		Uncached:           c.Cache == CacheOff,
+		Uncompressed:       c.Compress == CompressOff,
+		Origins:            c.CORSOrigins(),
+		RefuseForeignReads: c.Access.Auth == AuthNone,
+		Credentials:        c.CORSCredentials,
+		PublicURL:          c.PublicURL,
+		CompressSSE:        c.CompressSSE,
+		AccessSettings:     c.Access.enabled(),
 	}
 }

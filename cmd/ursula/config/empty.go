@@ -31,7 +31,7 @@ func (l *Loaded) checkEmptyAccess(flags *pflag.FlagSet, file []byte) error {
 		empty bool
 	}{
 		{"auth", "clients would need no credential", !a.Insecure, false},
-		{"cors-origin", "all web pages would be allowed", true, false},
+		{"cors-origin", "the default web pages would be allowed", true, false},
 		{"policy", "every valid credential could use all streams", unrestricted, flags.Changed("policy") || !bytes.Contains(file, []byte(printedPolicy))},
 		{"auth-audience-claim", "the default claim would be trusted", a.Auth == AuthJWT, a.AudienceClaim == ""},
 		{"auth-subject-claim", "the default claim would be trusted", a.Auth == AuthJWT, false},

@@ -53,7 +53,7 @@ func groups() []group {
 				func(c *Config) value { return coldOf(&c.Cold) }},
 			{"auth", "client authentication: none (everything is allowed), tokens (from a file) or jwt (from an OpenID Connect issuer)",
 				func(c *Config) value { return oneOf(&c.Access.Auth, AuthNone, AuthTokens, AuthJWT) }},
-			{"insecure", "allow auth none even if other hosts can reach the listen address",
+			{"insecure", "allow auth none even if other hosts can reach the listen address, and under any host name",
 				func(c *Config) value { return boolOf(&c.Access.Insecure) }},
 			{"admin-listen", "address for health checks, metrics and the admin API",
 				func(c *Config) value { return textOf(&c.AdminListen) }},
@@ -183,7 +183,7 @@ func groups() []group {
 				func(c *Config) value { return boolOf(&c.Drill) }},
 		}},
 		{"HTTP", []key{
-			{"cors-origin", "comma-separated origins allowed to read and write from a browser; https://*.example.com matches subdomains, * matches all",
+			{"cors-origin", "comma-separated origins allowed to read and write from a browser; https://*.example.com matches subdomains, * matches all; auto: all with auth, otherwise only pages on loopback",
 				func(c *Config) value { return listOf(&c.CORSOrigin) }},
 			{"cors-credentials", "allow cookies and client certificates from the origins in cors-origin",
 				func(c *Config) value { return boolOf(&c.CORSCredentials) }},

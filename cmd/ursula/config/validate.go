@@ -16,8 +16,6 @@ import (
 
 	"ursula/core/base/quantity"
 	"ursula/core/base/redact"
-	"ursula/core/httpapi"
-	"ursula/core/httpapi/origins"
 	"ursula/core/httpapi/proxies"
 	"ursula/core/node/setup"
 	"ursula/core/stream"
@@ -83,32 +81,6 @@ func (c Config) validateAddresses() error {
 		problems = append(problems, fmt.Errorf("trusted-scrapers: %w", err))
 	}
 	return errors.Join(append(problems, baseURL("public-url", c.PublicURL, "https://streams.example.com"), c.validateOrigins())...)
-}
-
-// validateOrigins refuses what no browser sends as Origin.
-func (c Config) validateOrigins() error {
-	allowed := c.CORSOrigins()
-	if len(allowed) == 1 && allowed[0] == httpapi.AllOrigins {
-		if c.CORSCredentials {
-			return errors.New("cors-credentials: any page could act for its visitors: name the origins in cors-origin")
-		}
-		return nil
-	}
-	for _, origin := range allowed {
-		if _, err := origins.Normalize(origin); errors.Is(err, origins.ErrSyntax) {
-			return fmt.Errorf("cors-origin: %q is neither * alone nor an origin such as https://app.example.com or https://*.example.com", origin)
-		}
-	}
-	return nil
-}
-
-// CORSOrigins lists the origins of web pages that may read and write.
-func (c Config) CORSOrigins() []string {
-	origins := strings.Split(c.CORSOrigin, ",")
-	for i, origin := range origins {
-		origins[i] = strings.TrimSpace(origin)
-	}
-	return origins
 }
 
 // AdminNames lists the host names under which the admin address may be reached.

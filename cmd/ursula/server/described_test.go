@@ -143,7 +143,7 @@ func (d *described) build(route *routers.Route, r request) *http.Request {
 		query.Set(name, value)
 	}
 	built.URL.RawQuery = query.Encode()
-	built.Header.Set("Origin", "https://app.example") // for the CORS headers
+	built.Header.Set("Origin", "http://localhost:3000") // for the CORS headers
 	for name, value := range r.header {
 		built.Header.Set(name, value)
 	}

@@ -11,14 +11,21 @@ import (
 	"fmt"
 	"net/netip"
 	"net/url"
+	"slices"
 	"strconv"
 	"strings"
 
 	"golang.org/x/net/idna"
 	"golang.org/x/net/publicsuffix"
+
+	"ursula/core/httpapi/hosts"
 )
 
 const wildcard = "*."
+
+// Loopback is an item for NewSet that stands for all pages that are served from the browser's own
+// machine, on any port.
+const Loopback = "loopback"
 
 // ErrSyntax is the error for text that is not of the form scheme://host[:port].
 var ErrSyntax = errors.New("not an origin")
@@ -89,14 +96,16 @@ func checkWildcard(domain string) error {
 type Set struct {
 	exact    map[string]bool
 	patterns []pattern
+	loopback bool
 }
 
 // pattern is the text around a wildcard, such as "https://" and ".example.com:8443".
 type pattern struct{ prefix, suffix string }
 
-// NewSet returns the set of the allowed origins. It leaves out those that Normalize refuses.
+// NewSet returns the set of the allowed origins. Apart from Loopback, it leaves out those that
+// Normalize refuses.
 func NewSet(allowed ...string) Set {
-	s := Set{exact: map[string]bool{}}
+	s := Set{exact: map[string]bool{}, loopback: slices.Contains(allowed, Loopback)}
 	for _, text := range allowed {
 		origin, err := Normalize(text)
 		if err != nil {
@@ -114,7 +123,7 @@ func NewSet(allowed ...string) Set {
 // Only returns the set's single origin. ok is false unless the set has exactly one origin and no
 // wildcards.
 func (s Set) Only() (origin string, ok bool) {
-	if len(s.exact) == 1 && len(s.patterns) == 0 {
+	if len(s.exact) == 1 && len(s.patterns) == 0 && !s.loopback {
 		for origin := range s.exact {
 			return origin, true
 		}
@@ -131,7 +140,20 @@ func (s Set) Contains(origin string) bool {
 			return true
 		}
 	}
-	return s.exact[origin]
+	return s.exact[origin] || s.loopback && isLoopback(origin)
+}
+
+func isLoopback(origin string) bool {
+	scheme, host, _ := strings.Cut(origin, "://")
+	if scheme != "http" && scheme != "https" {
+		return false
+	}
+	name := hosts.Name(host)
+	if hosts.IsLocalhost(name) {
+		return isSubdomain(name)
+	}
+	ip, err := netip.ParseAddr(name)
+	return err == nil && ip.IsLoopback()
 }
 
 // isSubdomain reports whether text, the part of an origin that a wildcard matched, consists of DNS

@@ -46,3 +46,18 @@ func TestContains(t *testing.T) {
 		}
 	}
 }
+
+func TestLoopbackPages(t *testing.T) {
+	set := NewSet(Loopback)
+	for origin, want := range map[string]bool{
+		"http://localhost:3000": true, "https://localhost": true, "http://app.localhost:5173": true,
+		"http://127.0.0.1:8080": true, "http://127.1.2.3": true, "http://[::1]:3000": true,
+		"": false, "null": false, "loopback": false, "file://": false, "app://localhost": false, "http://192.0.2.7": false,
+		"http://0.0.0.0:3000": false, "http://localhost.other.example": false, "http://127.0.0.1.other.example": false,
+		"http://other.example/.localhost": false, "http://localhost:1@other.example": false,
+	} {
+		if got := set.Contains(origin); got != want {
+			t.Errorf("%q: %t, want %t", origin, got, want)
+		}
+	}
+}
