@@ -98,7 +98,7 @@ func (h *creator) authorizeSource(r *http.Request, c *stream.Command) error {
 	}
 	grant.End()
 	if grant.NoPin && !c.Fork.Foreign(c.Name) {
-		return fmt.Errorf("%w: the policy lets this client read the source, but not pin it; a fork in another bucket gets a copy", access.ErrDenied)
+		return fmt.Errorf("%w: the policy lets this client read the source, but not pin it, which needs append or delete on the source, or a rule with pin = true; a fork in another bucket gets a copy", access.ErrDenied)
 	}
 	return nil
 }

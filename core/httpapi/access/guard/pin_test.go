@@ -7,13 +7,18 @@ import (
 	"ursula/core/httpapi/access"
 )
 
-func TestARuleRestrictsPinningInAPublicBucket(t *testing.T) {
-	f := newFixture(t, `
-public = [{bucket = "open", streams = "**", pin = false}]
-allow = [{subject = "owner", may = "read", bucket = "open", streams = "**"}]`)
-	for who, want := range map[string]bool{"ann": true, "owner": false} {
-		if grant, err := f.question(http.MethodPut, who, access.Read, "open/a"); err != nil || grant.NoPin != want {
-			t.Errorf("%s: %+v, %v", who, grant, err)
+func TestWhoPinsInAPublicBucket(t *testing.T) {
+	const owner = `allow = [{subject = "owner", may = ["read", "append"], bucket = "open", streams = "**"}]`
+	for public, readerPins := range map[string]bool{
+		"": false,
+		`public = [{bucket = "open", streams = "**", pin = false}]`: false,
+		`public = [{bucket = "open", streams = "**", pin = true}]`:  true,
+	} {
+		f := newFixture(t, public+"\n"+owner)
+		for who, pins := range map[string]bool{"ann": readerPins, "owner": true} {
+			if grant, err := f.question(http.MethodPut, who, access.Read, "open/a"); err != nil || grant.NoPin == pins {
+				t.Errorf("%s with %q: %+v, %v", who, public, grant, err)
+			}
 		}
 	}
 }

@@ -16,15 +16,19 @@ const (
 	create
 	remove
 	manage
-	noPin // restricts read; see Grants.MayPin
+	pins  // the rule has pin = true; see Grants.MayPin
+	noPin // the rule has pin = false
 )
 
 // withPin applies a rule's key "pin", which is nil if omitted.
 func (o operations) withPin(pin *bool) operations {
-	if pin != nil && !*pin {
-		return o | noPin
+	switch {
+	case pin == nil:
+		return o
+	case *pin:
+		return o | pins
 	}
-	return o
+	return o | noPin
 }
 
 // operation returns the set that contains only op. The set is empty if op does not apply to a
@@ -121,9 +125,13 @@ func anyInBucket(bucket string, grants ...grant) bool {
 	})
 }
 
-// MayPin reports whether a principal that may read a stream may also pin it with a fork. It returns
-// false if at least one rule allows the read, and all such rules have pin = false. public holds the
-// [[public]] grants, which g does not include for a signed URL.
+// MayPin reports whether a principal that may read a stream may also pin it with a fork. That needs
+// one of these:
+//   - a rule that allows the read, and has pin = true;
+//   - the permission to append to the stream or to delete it, unless rules allow the read and all
+//     of them have pin = false.
+//
+// public holds the [[public]] grants, which g does not include for a signed URL.
 func (g *Grants) MayPin(name string, public *Grants) bool {
 	// In a public bucket, dropping a rule would lift its restriction.
 	for i, version := range g.versions {
@@ -131,20 +139,20 @@ func (g *Grants) MayPin(name string, public *Grants) bool {
 			return false
 		}
 	}
-	if g.Signed() && g.Decide(access.Read, name) == nil {
-		return true
-	}
-	restricted := false
+	restricted, unrestricted := false, g.Signed() && g.Decide(access.Read, name) == nil
 	for _, granted := range slices.Concat(g.streams, public.streams) {
-		if granted.may&read == 0 || !granted.covers(name) {
-			continue
-		}
-		if granted.may&noPin == 0 {
+		switch {
+		case granted.may&read == 0 || !granted.covers(name):
+		case granted.may&pins != 0:
 			return true
+		case granted.may&noPin != 0:
+			restricted = true
+		default:
+			unrestricted = true
 		}
-		restricted = true
 	}
-	return !restricted
+	writes := g.Decide(access.Append, name) == nil || g.Decide(access.Delete, name) == nil
+	return writes && (unrestricted || !restricted)
 }
 
 // seesTransaction reports whether the principal may know that a transaction endpoint exists. If so,

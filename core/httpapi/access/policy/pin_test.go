@@ -4,25 +4,34 @@ import "testing"
 
 func TestWhoMayPin(t *testing.T) {
 	rules, err := Parse([]byte(`
-public = [{streams = "status", pin = false}, {streams = "news"}]
+public = [{streams = "status", pin = false}, {streams = "news"}, {streams = "template", pin = true}]
 allow = [
-  {subject = "owner", may = "read", streams = "**"},
-  {subject = "*", may = "read", streams = ["chat/**", "news"], pin = false},
+  {subject = "owner", may = ["read", "append"], streams = "**"},
+  {subject = "*", may = ["read", "append"], streams = "chat/**", pin = false},
+  {subject = "*", may = "read", streams = ["shared", "logs"]},
+  {subject = "*", may = "read", streams = "prompt", pin = true},
+  {subject = "*", may = "delete", streams = ["logs", "status"]},
+  {subject = "*", may = "append", bucket = "public-bucket", streams = "own"},
   {subject = "*", may = "create", streams = "**"},
 ]`))
 	if err != nil {
 		t.Fatal(err)
 	}
 	owner, ann := &Principal{Subject: "owner"}, &Principal{Subject: "ann"}
-	signed := &Principal{Scope: &SignedScope{Stream: "chat/", Prefix: true, May: []string{"read", "create"}}}
+	signed := func(may ...string) *Principal {
+		return &Principal{Scope: &SignedScope{Stream: "chat/", Prefix: true, May: append(may, "read", "create")}}
+	}
 	for _, c := range []struct {
 		who  *Principal
 		name string
 		want bool
 	}{
 		{owner, "v1/status", true}, {owner, "v1/chat/1", true},
-		{ann, "v1/status", false}, {ann, "v1/chat/1", false}, {ann, "v1/news", true}, {ann, "public-bucket/a", true},
-		{signed, "v1/status", false}, {signed, "v1/chat/1", true}, {signed, "v1/news", true},
+		{ann, "v1/shared", false}, {ann, "v1/news", false}, {ann, "public-bucket/a", false},
+		{ann, "v1/logs", true}, {ann, "public-bucket/own", true}, {ann, "v1/prompt", true}, {ann, "v1/template", true},
+		{ann, "v1/status", false}, {ann, "v1/chat/1", false},
+		{signed(), "v1/chat/1", false}, {signed("append"), "v1/chat/1", true}, {signed("delete"), "v1/chat/1", true},
+		{signed("append"), "v1/status", false}, {signed("append"), "v1/news", false}, {signed(), "v1/template", true},
 	} {
 		if got := rules.Grants(c.who).MayPin(c.name, rules.Grants(nil)); got != c.want {
 			t.Errorf("%+v may pin %s: %v", c.who, c.name, got)
@@ -35,16 +44,19 @@ allow = [
 
 func TestPinningNeedsBothVersionsOfAChangingFile(t *testing.T) {
 	const (
-		pins       = "[[allow]]\nsubject = '*'\nmay = 'read'\nstreams = '**'\n"
-		restricted = pins + "pin = false\n"
-		public     = "[[public]]\nstreams = '**'\npin = false\n"
+		reads      = "[[allow]]\nsubject = '*'\nmay = 'read'\nstreams = '**'\n"
+		appends    = "[[allow]]\nsubject = '*'\nmay = 'append'\nstreams = '**'\n"
+		pinning    = reads + "pin = true\n"
+		restricted = appends + reads + "pin = false\n"
+		public     = appends + "[[public]]\nstreams = '**'\npin = false\n"
 	)
 	for _, c := range []struct {
 		a, b string // without a rule, the stream is readable if its bucket has public_read
 		want bool
 	}{
-		{pins + restricted, pins + restricted, true}, {pins, "", true},
-		{pins, restricted, false}, {restricted, "", false}, {public, "", false},
+		{reads + restricted, reads + restricted, true}, {reads + appends, appends, true}, {pinning, pinning, true},
+		{reads + appends, restricted, false}, {restricted, appends, false}, {public, appends, false},
+		{pinning, reads, false}, {reads + appends, reads, false},
 	} {
 		a, errA := Parse([]byte(c.a))
 		b, errB := Parse([]byte(c.b))

@@ -122,7 +122,8 @@ type Allow struct {
 
 	BucketSubscriptions []string `toml:"bucket-subscriptions"` // subscriptions in Bucket
 
-	// Pin says whether read allows forks that pin their source's name and bytes. Nil means true.
+	// Pin says whether read allows forks that pin their source's name and bytes. If it is nil, that
+	// depends on the other permissions (see Grants.MayPin).
 	Pin *bool `toml:"pin"`
 }
 
