@@ -17,7 +17,7 @@ import (
 type Permission struct {
 	Bucket  string        // empty is BuiltIn
 	Name    string        // stream name, without percent-encoding
-	Prefix  bool          // Name is the beginning of the names of many streams
+	Prefix  bool          // Name has the first whole segments of many streams' names
 	May     []string      // read, append, create, delete; empty is read
 	For     time.Duration // how long the URL is valid
 	Subject string        // the URL's holder, for the server's log and limits; may be empty
@@ -55,7 +55,7 @@ func SignToken(secret []byte, p Permission) (string, error) {
 }
 
 // SignURL returns a signed URL on the server at rawURL: that of the stream, or for a prefix one
-// that follows it with SSE.
+// that follows the streams below it with SSE.
 func SignURL(rawURL string, secret []byte, p Permission) (string, error) {
 	token, err := SignToken(secret, p)
 	if err != nil {
@@ -63,7 +63,8 @@ func SignURL(rawURL string, secret []byte, p Permission) (string, error) {
 	}
 	_, listing := bucketURLs(rawURL, p.Bucket)
 	if p.Prefix {
-		return listing + "?" + url.Values{"live": {"sse"}, "prefix": {p.Name}, "token": {token}}.Encode(), nil
+		below := strings.TrimSuffix(p.Name, "/") + "/"
+		return listing + "?" + url.Values{"live": {"sse"}, "prefix": {below}, "token": {token}}.Encode(), nil
 	}
 	return streamURL(rawURL, p.Bucket, p.Name) + "?token=" + token, nil
 }

@@ -382,9 +382,10 @@ class Streams(Case):
         self.assertEqual(
             client.get(sign_url(signed_server, secret, name=name)).json(), [1]
         )
-        url = sign_url(signed_server, secret, prefix="u/", subject="ann")
-        with client.stream("GET", url) as response:
-            self.assertEqual(response.status_code, 200)
+        for prefix in ("u/", "u"):
+            url = sign_url(signed_server, secret, prefix=prefix, subject="ann")
+            with client.stream("GET", url) as response:
+                self.assertEqual(response.status_code, 200)
         # The token is accepted for its bucket, which does not exist.
         url = sign_url(signed_server, secret, bucket="docs", name="a", may=["create"])
         self.assertEqual(self.refused(bucket.stream_at(url).create).status, 404)

@@ -141,7 +141,7 @@ func signURL(bucket, path string, may []right) pass {
 	return sign(claims{"bucket": bucket, "path": path, "may": may})
 }
 
-// signPrefix is signURL for all streams whose paths begin with prefix.
+// signPrefix is signURL for all streams whose paths begin with the segments of prefix.
 func signPrefix(bucket, prefix string, may []right) pass {
 	if bucket == "" {
 		return sign(claims{"prefix": prefix, "may": may})
@@ -180,7 +180,8 @@ func (k *keys) credentials() []*credential {
 		{"JWT", acme, rights{tenant: true}, bearer(k.user(acme))},
 		{"JWT of another tenant", acme, rights{}, bearer(k.user(rival))},
 		{"signed URL of another tenant, for a public stream", open, rights{stream: readOnly}, signed(all, func(string) string { return rival })},
-		{"signed prefix", acme, rights{stream: append([]right{mayList}, all...)}, func(p place) pass {
+		// It may not list its own name, because that listing would include longer names.
+		{"signed prefix", acme, rights{stream: all}, func(p place) pass {
 			bucket, path := p.split()
 			return signPrefix(bucket, path, all)
 		}},

@@ -94,7 +94,7 @@ func TestMintAPrefix(t *testing.T) {
 		t.Fatal(err)
 	}
 	for path, want := range map[string]string{
-		"/v1/stream/inbox/a%20b/": "/v1/stream/__ds/streams inbox/a b/", "/docs/run-": "/docs/streams run-", "/docs/key/": "/docs/streams key/",
+		"/v1/stream/inbox/a%20b/": "/v1/stream/__ds/streams inbox/a b/", "/docs/run": "/docs/streams run", "/docs/key/": "/docs/streams key/",
 		"/v1/buckets/docs/stream/a/b/c/": "/v1/buckets/docs/stream/__ds/streams a/b/c/",
 
 		"/v1/stream/": "", "/docs/": "", "/docs": "", "/docs/a?x=1": "", "/v1/stream/a*": "", "/v1/stream/a%2": "",
@@ -108,7 +108,7 @@ func TestMintAPrefix(t *testing.T) {
 		}
 		u, _ := url.Parse(printed)
 		who, err := signedurl.Keys{secret}.Verify(u.Query().Get("token"), time.Now())
-		if err != nil || !who.Scope.Prefix || u.Path+" "+who.Scope.Stream != want || u.Query().Get("prefix") != who.Scope.Stream {
+		if err != nil || !who.Scope.Prefix || u.Path+" "+who.Scope.Stream != want || u.Query().Get("prefix") != strings.TrimSuffix(who.Scope.Stream, "/")+"/" {
 			t.Errorf("%s: %s, %v", path, printed, err)
 		}
 	}

@@ -120,7 +120,7 @@ bootstrap, and URL may name one of them. A backend can sign such URLs with any J
 	flags.StringSliceVar(&f.may, "may", []string{"read"}, "permissions to grant: read, append, create, delete")
 	flags.Var(quantity.DurationFlag(&f.lifetime, 10*time.Minute), "for", "how long the URL is valid")
 	flags.StringVar(&f.subject, "subject", "", "name of the holder, for the log and for limits")
-	flags.BoolVar(&f.prefix, "prefix", false, "grant all streams whose URLs begin with URL, and print one that follows them with SSE")
+	flags.BoolVar(&f.prefix, "prefix", false, "grant all streams whose URLs begin with the whole segments of URL, and print one that follows the streams below it with SSE")
 	return cmd
 }
 
@@ -189,8 +189,7 @@ func parseURL(rawURL string) (*url.URL, stream.Name, error) {
 	return u, name, nil
 }
 
-// parsePrefix returns the URL that follows all streams whose URLs begin with rawURL, and the
-// beginning of their names.
+// parsePrefix returns the URL that follows all streams below rawURL, and the prefix to sign.
 func parsePrefix(rawURL string) (*url.URL, stream.Name, error) {
 	const end = "z" // makes a stream's URL of any prefix, and completes no percent escape
 	u, name, err := parseURL(rawURL + end)
@@ -199,7 +198,8 @@ func parsePrefix(rawURL string) (*url.URL, stream.Name, error) {
 	}
 	name = name[:len(name)-len(end)]
 	root, _, _, inRoot := httpapi.CutRoot(u.Path)
-	u.Path, u.RawPath, u.RawQuery = "/"+name.Bucket()+"/streams", "", url.Values{"live": {"sse"}, "prefix": {name.Path()}}.Encode()
+	below := strings.TrimSuffix(name.Path(), "/") + "/"
+	u.Path, u.RawPath, u.RawQuery = "/"+name.Bucket()+"/streams", "", url.Values{"live": {"sse"}, "prefix": {below}}.Encode()
 	if inRoot {
 		u.Path = root + "__ds/streams"
 	}

@@ -2,7 +2,10 @@ import { encodeText, toBase64Url } from "./bytes.js";
 import { CredentialError } from "./errors.js";
 import { BucketUrls, builtIn, withQuery } from "./urls.js";
 
-/** What a signed URL grants: one stream, or all whose names begin with a prefix. */
+/**
+ * What a signed URL grants: one stream, or all whose names begin with the whole segments of a prefix. The prefix
+ * `inbox/1` covers that stream and `inbox/1/a`, but not `inbox/10`.
+ */
 export type Permission = ({ name: string; prefix?: never } | { prefix: string; name?: never }) & {
   /**
    * The bucket's name. Omit the key for the built-in bucket. `"v1"` is refused, because it may be the name of a tenant.
@@ -57,7 +60,7 @@ export async function signToken(secret: string, permission: Permission): Promise
 
 /**
  * Returns a signed URL. With `name`, it is the URL of that stream. With `prefix`, it is a URL at which an `EventSource`
- * can watch the matching streams. `secret` is a line of the server's `--url-key` file and grants everything, so call
+ * can watch the streams below it. `secret` is a line of the server's `--url-key` file and grants everything, so call
  * this function only on a backend.
  */
 export async function signUrl(server: string, secret: string, permission: Permission): Promise<string> {
@@ -67,6 +70,6 @@ export async function signUrl(server: string, secret: string, permission: Permis
   return (
     prefix === undefined
       ? withQuery(urls.stream(name), { token })
-      : withQuery(urls.listing, { live: "sse", prefix, token })
+      : withQuery(urls.listing, { live: "sse", prefix: prefix.replace(/\/?$/, "/"), token })
   ).href;
 }

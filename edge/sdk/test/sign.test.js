@@ -27,3 +27,10 @@ test("an empty value, or an undefined or reserved name, signs nothing", async ()
   }
   assert.ok(await signToken(secret, { name: "a", prefix: undefined, subject: undefined }));
 });
+
+test("the URL of a prefix follows the streams below it", async () => {
+  for (const prefix of ["inbox/1", "inbox/1/"]) {
+    const { searchParams } = new URL(await signUrl("http://127.0.0.1", secret, { prefix }));
+    assert.deepEqual([searchParams.get("prefix"), claimsOf(searchParams.get("token")).prefix], ["inbox/1/", prefix]);
+  }
+});

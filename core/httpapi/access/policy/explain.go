@@ -24,6 +24,9 @@ func (g *Grants) Explain(err error, op access.Operation, name string) error {
 		needed = "read on " + describe(strings.TrimSuffix(name, "**"), true)
 	}
 	reason := fmt.Sprintf("the signed URL grants %s on %s, but the request needs %s", strings.Join(g.scope.May, ", "), granted, needed)
+	if g.scope.Prefix && strings.HasPrefix(name, g.prefix.name) && !g.inPrefix(name) {
+		reason += "; a signed prefix matches whole segments, so continue it with a slash"
+	}
 	return &access.Uncovered{Err: err, Reason: reason}
 }
 

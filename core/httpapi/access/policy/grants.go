@@ -58,8 +58,7 @@ type grant struct {
 type Grants struct {
 	streams []grant
 	public  int // number of leading elements of streams that come from [[public]] rules
-	// prefix is set only by a signed URL for a prefix; the prefix may end in the middle of a path
-	// segment.
+	// prefix is set only by a signed URL for a prefix; see Grants.inPrefix.
 	prefix        grant
 	subscriptions []subscriptionGrant
 	administer    bool
@@ -95,7 +94,7 @@ func (g *Grants) Decide(op access.Operation, name string) error {
 		}
 	}
 	visible := op == access.Create || op == access.ReadAll || op == access.Manage
-	if g.prefix.may != 0 && strings.HasPrefix(name, g.prefix.name) {
+	if g.inPrefix(name) {
 		return allowedIf(g.prefix.may&operation(op) != 0)
 	}
 	for _, granted := range g.streams {
@@ -110,6 +109,13 @@ func (g *Grants) Decide(op access.Operation, name string) error {
 		return access.ErrDenied
 	}
 	return access.ErrHidden
+}
+
+// inPrefix reports whether a signed prefix covers a stream or a pattern. It matches whole segments:
+// "a/1" covers "a/1" and "a/1/b", but neither "a/10" nor the pattern "a/1**" of a listing.
+func (g *Grants) inPrefix(name string) bool {
+	rest, found := strings.CutPrefix(name, g.prefix.name)
+	return g.prefix.may != 0 && found && (rest == "" || rest[0] == '/' || strings.HasSuffix(g.prefix.name, "/"))
 }
 
 // InBucket reports whether the principal has any permission in a bucket, apart from what [[public]]

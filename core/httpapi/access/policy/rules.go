@@ -154,7 +154,7 @@ type SignedScope struct {
 	// Stream is the path in the bucket, with the affinity key (the first of two segments) if there
 	// is one.
 	Stream string
-	Prefix bool // Stream is a path prefix, without a trailing "*"
+	Prefix bool // Stream is a prefix of whole segments, without a trailing "*"
 	May    []string
 }
 

@@ -11,31 +11,37 @@ import (
 	"ursula/core/httpapi/access/policy"
 )
 
-func TestAPrefixClaim(t *testing.T) {
+func TestAPrefixClaimMatchesWholeSegments(t *testing.T) {
 	now := time.Now()
 	keys := Keys{[]byte(strings.Repeat("k", 32))}
-	token, err := keys.Sign(Permission{Bucket: "docs", Prefix: "run-", May: []string{"read", "create"}}, now.Add(time.Hour))
-	if err != nil {
-		t.Fatal(err)
-	}
-	who, err := keys.Verify(token, now)
-	if err != nil {
-		t.Fatal(err)
-	}
-	grants := policy.Default().Grants(who)
-	for question, want := range map[string]error{
-		"read docs/run-1": nil, "create docs/run-1/a": nil, "readall docs/run-**": nil, "readall docs/run-1**": nil,
-		"append docs/run-1": access.ErrDenied, "readall docs/run**": access.ErrDenied, "readall docs/**": access.ErrDenied,
-		"manage docs": access.ErrDenied, "manage *": access.ErrDenied, "subscribe v1/__ds/subscriptions/run-1": access.ErrDenied,
-		"read docs/run": access.ErrHidden, "read v1/run-1": access.ErrHidden, "read docs2/run-1": access.ErrHidden,
-	} {
-		op, name, _ := strings.Cut(question, " ")
-		if got := grants.Decide(access.Operation(op), name); got != want {
-			t.Errorf("%s: %v, want %v", question, got, want)
+	for prefix, itself := range map[string]error{"run/1": nil, "run/1/": access.ErrHidden} {
+		token, err := keys.Sign(Permission{Bucket: "docs", Prefix: prefix, May: []string{"read", "create"}}, now.Add(time.Hour))
+		if err != nil {
+			t.Fatal(err)
 		}
-	}
-	if !grants.Signed() {
-		t.Error("the token would be missing from the Location of a new stream")
+		who, err := keys.Verify(token, now)
+		if err != nil {
+			t.Fatal(err)
+		}
+		grants := policy.Default().Grants(who)
+		for question, want := range map[string]error{
+			"read docs/run/1": itself, "read docs/run/1/a": nil, "create docs/run/1/a/b": nil, "readall docs/run/1/**": nil, "readall docs/run/1/a**": nil,
+			"read docs/run/10": access.ErrHidden, "read docs/run/10/a": access.ErrHidden, "create docs/run/1-a": access.ErrDenied,
+			"append docs/run/1/a": access.ErrDenied, "readall docs/run/1**": access.ErrDenied, "readall docs/**": access.ErrDenied,
+			"manage docs": access.ErrDenied, "manage *": access.ErrDenied, "subscribe v1/__ds/subscriptions/run": access.ErrDenied,
+			"read docs/run": access.ErrHidden, "read v1/run/1/a": access.ErrHidden, "read docs2/run/1/a": access.ErrHidden,
+		} {
+			op, name, _ := strings.Cut(question, " ")
+			if got := grants.Decide(access.Operation(op), name); got != want {
+				t.Errorf("%s with %s: %v, want %v", question, prefix, got, want)
+			}
+		}
+		if err := grants.Explain(access.ErrDenied, access.ReadAll, "docs/"+prefix+"**"); strings.Contains(err.Error(), "whole segments") != (itself == nil) {
+			t.Errorf("a listing of %s: %v", prefix, err)
+		}
+		if !grants.Signed() {
+			t.Error("the token would be missing from the Location of a new stream")
+		}
 	}
 }
 

@@ -39,14 +39,15 @@ var (
 // Permission is the content of a token. It names its streams in one of three ways:
 //   - Stream names one stream in the built-in bucket;
 //   - Bucket and Path name one stream in another bucket;
-//   - Prefix, with or without Bucket, names all streams whose paths begin with it.
+//   - Prefix, with or without Bucket, names all streams whose paths begin with its segments: "a/1"
+//     is that stream and those below it, and "a/1/" only those below.
 //
 // Paths are not percent-encoded.
 type Permission struct {
 	Stream  string   `json:"stream,omitempty"` // path below /v1/stream/
 	Bucket  string   `json:"bucket,omitempty"`
 	Path    string   `json:"path,omitempty"`   // the whole path below /{bucket}/
-	Prefix  string   `json:"prefix,omitempty"` // beginning of paths
+	Prefix  string   `json:"prefix,omitempty"` // first segments of paths
 	May     []string `json:"may"`              // read, append, create, delete
 	Subject string   `json:"sub,omitempty"`
 

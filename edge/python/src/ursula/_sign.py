@@ -28,7 +28,8 @@ def sign_url(
     """Return a signed URL, by default for ten minutes of reading.
 
     Pass either the `name` of one stream, or a `prefix` for a URL that watches all
-    streams whose names begin with it. `may` lists the permitted operations, and
+    streams below it. A prefix matches whole segments, so `inbox/1` covers that stream
+    and `inbox/1/a`, but not `inbox/10`. `may` lists the permitted operations, and
     `subject` names the holder in the server's log and limits. `secret` is a line of the
     server's `--url-key` file and grants everything, so keep it on a backend.
     """
@@ -55,7 +56,8 @@ def sign_url(
     token = (signed + b"." + _base64(hmac.digest(key, signed, "sha256"))).decode()
     if name is not None:
         return f"{server_url(server)}{stream_path(root, name)}?token={token}"
-    query = urlencode({"live": "sse", "prefix": prefix, "token": token})
+    below = f"{prefix}".removesuffix("/") + "/"
+    query = urlencode({"live": "sse", "prefix": below, "token": token})
     return f"{server_url(server)}{listing_path(bucket)}?{query}"
 
 
