@@ -40,6 +40,8 @@ func Parse(text []byte) (*Rules, error) {
 	var mistakes problems
 	mistakes.add(emptyValues(written, "public")...)
 	mistakes.add(emptyValues(written, "allow")...)
+	decoded, _ := textfile.Decode(text) // tomlfile.Decode has checked the encoding
+	(&spelling{text: decoded, mistakes: &mistakes}).check(written)
 	note := func(kind string, i int, err error) {
 		if err != nil {
 			mistakes.add(fmt.Errorf("[[%s]] %d: %w", kind, numbers.Of(kind, i), err))
