@@ -180,24 +180,41 @@ type source struct {
 // Fetch implements store.Source.
 func (s *source) Fetch(ctx context.Context, from, to uint64) (store.Piece, error) {
 	of := page.Range{Name: s.info.Name, ID: s.info.ID, From: from, To: to}
-	return withLookUp(s, func() (store.Piece, error) { return s.pages.Piece(ctx, of) })
+	return withLookUp(ctx, s, func() (store.Piece, error) { return s.pages.Piece(ctx, of) })
 }
 
 // AppendEnd implements store.AppendEnds.
 func (s *source) AppendEnd(ctx context.Context, from, to uint64) (uint64, error) {
 	of := page.Range{Name: s.info.Name, ID: s.info.ID, From: from, To: to}
-	return withLookUp(s, func() (uint64, error) { return s.pages.RecordEnd(ctx, of) })
+	return withLookUp(ctx, s, func() (uint64, error) { return s.pages.RecordEnd(ctx, of) })
 }
 
 // withLookUp calls read, and once more with new entries if the known ones may be outdated: an
 // object is gone, or read-ahead has looked up a fork's source too early.
-func withLookUp[T any](s *source, read func() (T, error)) (T, error) {
+func withLookUp[T any](ctx context.Context, s *source, read func() (T, error)) (T, error) {
 	result, err := read()
-	if errors.Is(err, objstore.ErrNotFound) || errors.Is(err, errNotYet) {
+	isGone := errors.Is(err, objstore.ErrNotFound)
+	if isGone {
+		if err := s.refreshRoots(ctx); err != nil {
+			return result, unavailable(err)
+		}
+	}
+	if isGone || errors.Is(err, errNotYet) {
 		clear(s.known)
 		result, err = read()
 	}
 	return result, unavailable(err)
+}
+
+// refreshRoots replaces the cached roots that the known entries came from. A scrub deletes objects
+// before a heartbeat announces the root that no longer needs them.
+func (s *source) refreshRoots(ctx context.Context) error {
+	for _, f := range s.known {
+		if _, err := s.reader.entries.Root(ctx, f.group, f.root); err != nil {
+			return err
+		}
+	}
+	return nil
 }
 
 // Close implements store.Source.
