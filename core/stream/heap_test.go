@@ -73,6 +73,27 @@ func TestEstimatesMatchTheHeap(t *testing.T) {
 
 // TestReplacedEntriesAreFreed creates streams in the order of their names, so that the nodes of the
 // cache split, and most are never changed again. After a snapshot, each stream loses its bulk.
+func TestReplacedMetadataIsFreed(t *testing.T) {
+	testtier.Large(t)
+	const count, size = 600, 24 << 10
+	m, value := NewMachine(0), bytes.Repeat([]byte{'a'}, size)
+	setAll := func() {
+		for i := range count {
+			batch := &MetadataBatch{Sets: []MetadataSet{{Key: fmt.Sprintf("entry/%04d", i), Value: value}}}
+			if r := m.setMetadata(batch, 0); r.Err != nil {
+				t.Fatal(r.Err)
+			}
+		}
+	}
+	setAll()
+	before := liveHeap()
+	setAll()
+	if grown := liveHeap() - before; grown > count*size/3 {
+		t.Errorf("replacing %d bytes has added %d to the heap", count*size, grown)
+	}
+	runtime.KeepAlive(m)
+}
+
 func TestReplacedEntriesAreFreed(t *testing.T) {
 	testtier.Large(t)
 	const count, size, perSnapshot = 5000, 16 << 10, 20

@@ -19,12 +19,14 @@ type local struct {
 	overheads     overheads
 	metadata      int64 // sum of MetadataMemory
 	metadataBytes int64 // sum of storedMetadata
-	outbox        int64 // sum of releaseMemory
-	metadataLog   metadataLog
-	pins          map[uint64]*pin
-	media         mediaTypes
-	lastTicket    uint64
-	scanned       scanned
+	// replacedMetadata is the size of the replaced values that the tree may still keep alive.
+	replacedMetadata int64
+	outbox           int64 // sum of releaseMemory
+	metadataLog      metadataLog
+	pins             map[uint64]*pin
+	media            mediaTypes
+	lastTicket       uint64
+	scanned          scanned
 	// unspilled is the number of entries left in the cache when spillBatch last moved idle ones to
 	// disk.
 	unspilled   int

@@ -68,6 +68,7 @@ func (m *Machine) setMetadata(b *MetadataBatch, now int64) Result {
 		m.local.metadataLog.add(MetadataStamp{Version: m.lastVersion, Time: now}, set.Key)
 		if old, found := tree(&m.metadata).Get(set.Key); found {
 			m.local.countEntry(set.Key, old.value, -1)
+			m.local.replacedMetadata += int64(len(old.value))
 		}
 		if set.Value == nil {
 			tree(&m.metadata).Delete(set.Key)
@@ -76,7 +77,18 @@ func (m *Machine) setMetadata(b *MetadataBatch, now int64) Result {
 		m.local.countEntry(set.Key, set.Value, 1)
 		tree(&m.metadata).Set(strings.Clone(set.Key), metadataEntry{version: m.lastVersion, value: bytes.Clone(set.Value)})
 	}
+	m.freeReplacedMetadata()
 	return Result{}
+}
+
+// freeReplacedMetadata lets the garbage collector free replaced values, which no budget counts,
+// once they exceed a quarter of the current ones. That takes time for all entries.
+func (m *Machine) freeReplacedMetadata() {
+	const negligible = 64 << 10
+	if m.local.replacedMetadata > negligible+m.local.metadataBytes/4 {
+		dropStaleValues(&m.metadata)
+		m.local.replacedMetadata = 0
+	}
 }
 
 // Metadata returns the value and the version of a metadata entry. The caller must not modify the
