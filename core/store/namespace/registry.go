@@ -18,9 +18,12 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"math/rand/v2"
 	"slices"
 	"strings"
+	"time"
 
+	"ursula/core/base/backoff"
 	"ursula/core/stream"
 )
 
@@ -193,10 +196,16 @@ func (r Registry) Refresh(ctx context.Context, after stream.MetadataStamp) (Chan
 	return changes, nil
 }
 
-// Create creates a bucket, or returns ErrExists or ErrTooMany.
+// Create creates a bucket, or returns ErrExists or ErrTooMany. Of concurrent attempts among the
+// last buckets only one succeeds, so the others pause for a random time, which grows until they no
+// longer collide.
 func (r Registry) Create(ctx context.Context, name string, s Settings) error {
-	for {
+	pauses := backoff.Schedule{First: 20 * time.Millisecond, Longest: 4 * time.Second}
+	for collisions := 1; ; collisions++ {
 		if err := r.tryCreate(ctx, name, s); !errors.Is(err, errRecount) {
+			return err
+		}
+		if err := backoff.Sleep(ctx, rand.N(pauses.Pause(collisions))); err != nil {
 			return err
 		}
 	}
