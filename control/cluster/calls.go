@@ -8,6 +8,7 @@ import (
 
 	"ursula/control/placement"
 	"ursula/control/placement/reconciler"
+	"ursula/core/base/quota"
 	"ursula/core/base/rpc"
 	"ursula/core/base/trace"
 	"ursula/core/node"
@@ -48,7 +49,7 @@ type metadataAnswer struct {
 }
 
 // serveNode answers the calls that need an open node.
-func serveNode(links *transport.Transport, n *node.Node, edgeKeys []string, tracer trace.Tracer) {
+func serveNode(links *transport.Transport, n *node.Node, edgeKeys []string, listings *quota.Queue, tracer trace.Tracer) {
 	nodes, edges := forward.NewServer(n.Peer()), forward.NewServer(forward.ForEdges(n.Peer()))
 	nodes.Trace(tracer)
 	edges.Trace(tracer)
@@ -60,7 +61,7 @@ func serveNode(links *transport.Transport, n *node.Node, edgeKeys []string, trac
 		return n.BucketPolicy().Count(totals), nil
 	})
 	links.Handle(rpc.Buckets, func(ctx context.Context, _ string, payload []byte) ([]byte, error) {
-		return buckets.Answer(ctx, n.Buckets(), payload)
+		return buckets.Answer(ctx, n.Buckets(), listings, payload)
 	})
 }
 

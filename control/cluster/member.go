@@ -38,6 +38,7 @@ import (
 	"ursula/control/placement/reconciler"
 	"ursula/core/base/feature"
 	"ursula/core/base/invariants"
+	"ursula/core/base/quota"
 	"ursula/core/base/rpc"
 	"ursula/core/base/trace"
 	"ursula/core/cold/fence"
@@ -317,7 +318,7 @@ func (m *Member) Start(n *node.Node, reports Reports, reconnected func()) {
 		return m.bootstrap.AnswerJoin(ctx, hello, shared.Update)
 	})
 	serveReconciler(m.Links, r)
-	serveNode(m.Links, n, o.EdgeKeys, o.Tracer)
+	serveNode(m.Links, n, o.EdgeKeys, quota.NewQueue(o.Transit/2), o.Tracer)
 
 	m.Go(r.Run)
 	m.Go(groups.censuses.run)

@@ -2,6 +2,7 @@ package httpapi
 
 import (
 	"cmp"
+	"context"
 	"encoding/json"
 	"fmt"
 	"maps"
@@ -390,6 +391,39 @@ func TestAPrefixListsAgainWhenItsReaderIsSlow(t *testing.T) {
 	rs.expect("listing", "{}")
 	rs.byStream(streams)
 	rs.expect("listed", "{}")
+}
+
+// slowLister counts the listings in progress, which last until release is closed.
+type slowLister struct {
+	Buckets
+	begun   *atomic.Int64
+	release chan struct{}
+}
+
+func (l slowLister) Streams(ctx context.Context, prefix string, after stream.Name, limit int) ([]stream.Info, bool, error) {
+	l.begun.Add(1)
+	<-l.release
+	return l.Buckets.Streams(ctx, prefix, after, limit)
+}
+
+func TestFewFollowsOfAPrefixListAtATime(t *testing.T) {
+	lister := slowLister{begun: new(atomic.Int64), release: make(chan struct{})}
+	s := serve(t, func(o *Options) {
+		lister.Buckets = o.Buckets
+		o.Buckets, o.Answers = lister, 8<<20
+	})
+	var all []reports
+	for range 30 {
+		all = append(all, s.reports("GET", followPath, ""))
+	}
+	time.Sleep(100 * time.Millisecond) // a turn of a read would have expired
+	if begun := lister.begun.Load(); begun > 5 {
+		t.Errorf("%d listings are in progress", begun)
+	}
+	close(lister.release)
+	for _, rs := range all {
+		rs.expect("listing", "{}", "listed", "{}")
+	}
 }
 
 func TestFollowersAreLimitedAndEnd(t *testing.T) {

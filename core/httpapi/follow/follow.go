@@ -66,7 +66,7 @@ type Options struct {
 	Heartbeat time.Duration // longest silence on a connection
 	Queued    int64         // bytes of changes that wait to be sent to all requests; default 64 MiB
 	// ReadBytes sizes each of the limits that the reads of all lists share: on early reads, further
-	// reads, hot reads and catch-ups.
+	// reads, hot reads and catch-ups. It also limits the listings of prefixes.
 	ReadBytes int64
 }
 
@@ -164,10 +164,11 @@ func (s Size) Slots() int { return max((s.Streams+9)/10, s.NameBytes/(4<<10)) }
 // Server serves List and Prefix requests, and holds the limits on memory and concurrent reads that
 // they all share. Its methods may be called concurrently.
 type Server struct {
-	options Options
-	queued  *fair.Budget // bytes
-	turns   *fair.Budget
-	buffers buffer.Pool
+	options  Options
+	queued   *fair.Budget // bytes
+	turns    *fair.Budget
+	listings *fair.Budget // pages of a prefix that are being fetched, or wait for memory
+	buffers  buffer.Pool
 
 	early    *quota.Counter // early reads
 	further  *quota.Counter // pages in progress beyond each list's own
@@ -183,6 +184,7 @@ func New(o Options) *Server {
 		options:  o,
 		queued:   fair.New(cmp.Or(o.Queued, maxAllQueued)),
 		turns:    fair.New(maxTurns),
+		listings: fair.New(max(o.ReadBytes/(pageStreams*infoOverhead), 1)),
 		early:    quota.NewCounter(min(max(pages, 1), maxAllEarlyReads)),
 		further:  quota.NewCounter(max(pages, maxReads)),
 		hot:      quota.NewCounter(max(pages/4, maxReads)),

@@ -11,6 +11,7 @@ import (
 
 	"ursula/core/base/backoff"
 	"ursula/core/base/dirty"
+	"ursula/core/base/fair"
 	"ursula/core/feed"
 	"ursula/core/stream"
 )
@@ -137,19 +138,7 @@ func (p *prefix) list(ctx context.Context) {
 // returns the last name that it handled, even if it also returns an error. The caller passes that
 // name to the next call.
 func (p *prefix) listPage(ctx context.Context, after stream.Name) (last stream.Name, more bool, err error) {
-	var found []stream.Info
-	err = p.server.inTurn(ctx, p.conn.Client, func() (err error) {
-		found, more, err = p.server.options.Lister.Streams(ctx, p.changed.prefix, after, pageStreams)
-		return err
-	})
-	if err != nil || !p.allowed(ctx) {
-		return after, false, err
-	}
-	bytes := 0
-	for i := range found {
-		bytes += len(found[i].Name) + infoOverhead
-	}
-	release, err := p.conn.Reserve(ctx, int64(bytes)+p.attributeBytes(len(found)))
+	found, more, release, err := p.fetchPage(ctx, after)
 	if err != nil {
 		return after, false, err
 	}
@@ -165,6 +154,28 @@ func (p *prefix) listPage(ctx context.Context, after stream.Name) (last stream.N
 		}
 	}
 	return after, more, nil
+}
+
+// fetchPage lists a page, and charges the client for it until release is called. The size of a page
+// is unknown before, so Server.listings limits the pages that nobody is charged for yet.
+func (p *prefix) fetchPage(ctx context.Context, after stream.Name) (found []stream.Info, more bool, release func(), err error) {
+	listing := p.server.listings.Claim(p.conn.Name, nil)
+	if !listing.Grow(ctx, 1, fair.NeverEvict) {
+		return nil, false, nil, ctx.Err()
+	}
+	defer listing.Release()
+	if found, more, err = p.server.options.Lister.Streams(ctx, p.changed.prefix, after, pageStreams); err != nil {
+		return nil, false, nil, err
+	}
+	if !p.allowed(ctx) {
+		return nil, false, nil, ctx.Err()
+	}
+	bytes := p.attributeBytes(len(found))
+	for i := range found {
+		bytes += int64(len(found[i].Name) + infoOverhead)
+	}
+	release, err = p.conn.Reserve(ctx, bytes)
+	return found, more, release, err
 }
 
 // attributeBytes returns how much memory to reserve for attributes while the states of the given

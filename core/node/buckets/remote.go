@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"ursula/core/base/ask"
+	"ursula/core/base/quota"
 	"ursula/core/base/rpc"
 	"ursula/core/store"
 	"ursula/core/store/namespace"
@@ -85,14 +86,26 @@ func refusals() map[string]error {
 	}
 }
 
-const maxListedStreams = 1000
+const (
+	maxListedStreams = 1000
+	// listedBytes estimates the memory of a listed stream, from its lookup to its JSON.
+	listedBytes = 2 << 10
+)
 
 // Answer executes the operation that the payload of a call names. After an error, the outcome is
-// unknown.
-func Answer(ctx context.Context, b Service, payload []byte) ([]byte, error) {
+// unknown. A listing of streams first waits for its memory in listings.
+func Answer(ctx context.Context, b Service, listings *quota.Queue, payload []byte) ([]byte, error) {
 	var r request
 	if err := json.Unmarshal(payload, &r); err != nil {
 		return nil, fmt.Errorf("operation on buckets: %w", err)
+	}
+	if r.Operation == streams || r.Operation == charges {
+		r.Limit = min(max(r.Limit, 0), maxListedStreams)
+		bytes := int64(r.Limit) * listedBytes
+		if err := listings.Acquire(ctx, bytes); err != nil {
+			return nil, err
+		}
+		defer listings.Release(bytes)
 	}
 	a, err := r.execute(ctx, b)
 	for code, refusal := range refusals() {
@@ -133,12 +146,12 @@ func (r *request) execute(ctx context.Context, b Service) (a answer, err error) 
 		a.Usage = new(stream.BucketUsage)
 		*a.Usage, err = b.Usage(ctx, r.Bucket)
 	case streams:
-		a.Streams, a.More, err = b.Streams(ctx, r.Prefix, r.Stream, min(max(r.Limit, 0), maxListedStreams))
+		a.Streams, a.More, err = b.Streams(ctx, r.Prefix, r.Stream, r.Limit)
 	case charges:
 		if r.Selection != stream.AllCharged && r.Selection != stream.PinnedDeleted {
 			return a, fmt.Errorf("unknown selection of streams: %.20q", r.Selection)
 		}
-		a.Streams, a.More, err = b.Charges(ctx, r.Selection, r.Prefix, r.Stream, min(max(r.Limit, 0), maxListedStreams))
+		a.Streams, a.More, err = b.Charges(ctx, r.Selection, r.Prefix, r.Stream, r.Limit)
 	default:
 		err = fmt.Errorf("unknown operation on buckets: %.20q", r.Operation)
 	}

@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"ursula/core/base/backoff"
+	"ursula/core/base/quota"
 	"ursula/core/base/rpc"
 
 	"ursula/core/node/buckets"
@@ -102,7 +103,7 @@ func client(members ...*here) *buckets.Client { return clientOf("", members...) 
 func clientOf(leader string, members ...*here) *buckets.Client {
 	names := []string{"0", "1", "2"}[:len(members)]
 	return buckets.NewClient(func() []string { return names }, func() string { return leader }, func(ctx context.Context, member string, payload []byte) ([]byte, error) {
-		return buckets.Answer(ctx, members[member[0]-'0'], payload)
+		return buckets.Answer(ctx, members[member[0]-'0'], nil, payload)
 	})
 }
 
@@ -167,7 +168,7 @@ func TestTheLeaderIsAskedFirst(t *testing.T) {
 // An edge may be of another version, and cannot have a member list more than a client gets.
 func TestRequestsAreChecked(t *testing.T) {
 	for _, payload := range []string{"", "[]", `{"operation":"rename","bucket":"docs"}`} {
-		if answer, err := buckets.Answer(t.Context(), &here{}, []byte(payload)); err == nil {
+		if answer, err := buckets.Answer(t.Context(), &here{}, nil, []byte(payload)); err == nil {
 			t.Errorf("%s is answered %s", payload, answer)
 		}
 	}
@@ -179,6 +180,22 @@ func TestRequestsAreChecked(t *testing.T) {
 	}
 }
 
+func TestOnlyListingsWaitForMemory(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		listings := quota.NewQueue(1 << 20)
+		if err := listings.Acquire(t.Context(), 1<<20); err != nil {
+			t.Fatal(err)
+		}
+		for operation, waits := range map[string]bool{"streams": true, "charges": true, "usage": false} {
+			ctx, cancel := context.WithTimeout(t.Context(), time.Second)
+			_, err := buckets.Answer(ctx, &here{}, listings, []byte(`{"limit":1,"operation":"`+operation+`"}`))
+			if cancel(); errors.Is(err, context.DeadlineExceeded) != waits {
+				t.Errorf("%s: %v", operation, err)
+			}
+		}
+	})
+}
+
 func TestOnlyOperationsThatCanBeRepeatedGoPastAHungMember(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		for name, call := range operations(t.Context()) {
@@ -188,7 +205,7 @@ func TestOnlyOperationsThatCanBeRepeatedGoPastAHungMember(t *testing.T) {
 					if member == "hung" {
 						return nil, backoff.Sleep(ctx, time.Hour)
 					}
-					return buckets.Answer(ctx, up, payload)
+					return buckets.Answer(ctx, up, nil, payload)
 				}))
 			err, _ := results[len(results)-1].(error)
 			once, limit := name == "create" || name == "configure" || name == "delete", 2*time.Second
