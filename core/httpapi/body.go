@@ -23,6 +23,7 @@ type bodyPool struct {
 	buffers *buffer.Pool
 	maxBody int64  // Options.MaxBody
 	setBy   string // Options.MaxBodySetBy
+	window  int    // ReceiveWindow
 
 	// A body may wait for its client while it has the overdraft for receiving. Bodies that have
 	// arrived have their own, so that a slow client cannot keep them from being converted.
@@ -32,7 +33,7 @@ type bodyPool struct {
 
 func newBodyPool(o *Options, memory *memory, buffers *buffer.Pool) *bodyPool {
 	return &bodyPool{
-		memory: memory, buffers: buffers, maxBody: o.MaxBody, setBy: o.MaxBodySetBy,
+		memory: memory, buffers: buffers, maxBody: o.MaxBody, setBy: o.MaxBodySetBy, window: ReceiveWindow(o.InFlight),
 		receiving: newOverdraft(), converting: newOverdraft(), maxOverdraft: o.MaxOverdraft,
 	}
 }
@@ -99,7 +100,14 @@ func (b *body) read(r *http.Request, limit int64) error {
 	if b.arrived != nil {
 		return b.copyArrived(r.Context(), isGzip)
 	}
+	if r.ProtoMajor == 2 {
+		b.mem.window = b.pool.window
+		if r.ContentLength > 0 {
+			b.mem.window = int(min(r.ContentLength, int64(b.pool.window)))
+		}
+	}
 	err = b.readFrom(r.Context(), r.Body, r.ContentLength, limit)
+	b.mem.window = 0
 	if b.mem.endTransfer() {
 		return errEvicted
 	}

@@ -74,6 +74,7 @@ func New(opts Options) *Handler {
 		lists     = listings{building: quota.NewQueue(o.Answers), responses: responses}
 	)
 	requests.lowMemory, responses.lowMemory, responses.waiting = o.Short, o.Short, quota.NewCounter(o.Waiting)
+	requests.windows = quota.NewCounter(o.InFlight / 2)
 	h := &Handler{
 		tracker:     tracker,
 		auth:        auth,

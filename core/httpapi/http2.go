@@ -34,6 +34,15 @@ const (
 	goAwayAfter = 5 * time.Second
 )
 
+// ReceiveWindow returns the flow control window of an HTTP/2 connection, and of each of its
+// streams, for a budget of Options.InFlight. An http.Server that serves a Handler must be
+// configured with it. net/http keeps that many bytes of unread bodies on the heap, whereas those of
+// HTTP/1.1 stay in the kernel.
+func ReceiveWindow(inFlight int64) int {
+	const least, most = 64 << 10, 1 << 20 // the protocol's initial window, and net/http's default
+	return int(min(max(inFlight/256/least*least, least), most))
+}
+
 // liveStreams counts the live reads of one HTTP/2 connection.
 type liveStreams struct {
 	open         atomic.Int64

@@ -32,6 +32,7 @@ type memory struct {
 	wait       time.Duration  // longest wait for memory
 	lowMemory  func() bool    // Options.Short; may be nil
 	waiting    *quota.Counter // Options.Waiting
+	windows    *quota.Counter // reservation.window of the requests that wait for memory
 
 	mu sync.Mutex // lock order: a budget's lock first, then mu
 	// active holds each *transfer that is waiting for its client; the least recent progress comes
@@ -57,6 +58,7 @@ type reservation struct {
 	isLarge    bool      // larger than smallBody
 	noWait     bool      // growTo returns errWouldBlock instead of waiting
 	noQueue    bool      // growTo waits only for the transfers that it evicts
+	window     int       // bytes that net/http may receive for the request while growTo waits
 	transfer   *transfer // nil until the reservation exceeds freeBody
 }
 
@@ -204,12 +206,13 @@ func (s *reservation) take(ctx context.Context, claim *fair.Claim, has *int64, w
 		return errWouldBlock
 	}
 	err := s.whileWaiting(ctx, func(ctx context.Context) {
-		if s.noQueue {
+		if s.noQueue || s.window > 0 && !s.memory.windows.Take(s.window, 0) {
 			if s.memory.seize(ctx, claim, n) {
 				*has = wants
 			}
 			return
 		}
+		defer s.memory.windows.Release(s.window)
 		if s.isLarge {
 			if !s.memory.waiting.Take(int(n), 0) {
 				return

@@ -6,6 +6,7 @@ import (
 	"io"
 	"net"
 	"net/http"
+	"net/http/httptest"
 	"runtime"
 	"strings"
 	"testing"
@@ -71,6 +72,37 @@ func TestRoomForSmallBodies(t *testing.T) {
 	rest.release()
 	long.release()
 	post(1<<20, 204)
+}
+
+// net/http keeps receiving an HTTP/2 body while its handler waits.
+func TestFewUploadsOverHTTP2WaitForMemory(t *testing.T) {
+	const inFlight, uploads = 1 << 20, 20
+	mayWait := inFlight / 2 / ReceiveWindow(inFlight)
+	s := serve(t, func(o *Options) { o.InFlight, o.BodyWait = inFlight, forever })
+	s.create("s", "text/plain", "")
+	all := hold(t, s, inFlight, false)
+	statuses := make(chan int, uploads)
+	for range uploads {
+		go func() {
+			r := httptest.NewRequest("POST", Root+"s", strings.NewReader(strings.Repeat("x", 300<<10)))
+			r.ProtoMajor, r.Host = 2, "localhost"
+			r.Header.Set("Content-Type", "text/plain")
+			w := httptest.NewRecorder()
+			s.h.ServeHTTP(w, r)
+			statuses <- w.Code
+		}()
+	}
+	for range uploads - mayWait {
+		if got := <-statuses; got != 503 {
+			t.Errorf("an upload without room to wait gets %d, want 503", got)
+		}
+	}
+	all.release()
+	for range mayWait {
+		if got := <-statuses; got != 204 {
+			t.Errorf("an upload that has waited gets %d, want 204", got)
+		}
+	}
 }
 
 // Bodies that stall with their memory half full make room for those that come.

@@ -127,6 +127,7 @@ type PublicOptions struct {
 	TLS            *tls.Config          // nil for plain TCP
 	Connections    func() int           // returns the current limit on open connections
 	HeaderBytes    int
+	ReceiveWindow  int   // see httpapi.ReceiveWindow
 	AllHeaderBytes int64 // see conns.Options.HeadBytes
 	Lean           bool  // serve small requests with package lean, unless there is TLS
 }
@@ -161,10 +162,14 @@ func (p Ports) Public(o PublicOptions) *Public {
 		MaxHeaderBytes:    o.HeaderBytes,
 		ReadHeaderTimeout: readHeaderTimeout,
 		IdleTimeout:       idleTimeout,
-		HTTP2:             &http.HTTP2Config{MaxConcurrentStreams: httpapi.MaxStreams},
-		ConnState:         conns.TrackState,
-		ErrorLog:          slog.NewLogLogger(p.Log.Handler(), slog.LevelDebug),
-		TLSConfig:         o.TLS,
+		HTTP2: &http.HTTP2Config{
+			MaxConcurrentStreams:          httpapi.MaxStreams,
+			MaxReceiveBufferPerConnection: o.ReceiveWindow,
+			MaxReceiveBufferPerStream:     o.ReceiveWindow,
+		},
+		ConnState: conns.TrackState,
+		ErrorLog:  slog.NewLogLogger(p.Log.Handler(), slog.LevelDebug),
+		TLSConfig: o.TLS,
 		ConnContext: func(ctx context.Context, conn net.Conn) context.Context {
 			return httpapi.ConnContext(writev.Context(conns.Context(ctx, conn), conn))
 		},
