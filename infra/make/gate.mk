@@ -31,8 +31,10 @@ gate-faults: long-tools ## random histories on every deployment, crashes and ful
 	$(LONG_E2E) $(GATE_FAULTS:%=./integration/%) $(REPORT)
 
 # The smallest limit is the hardest to keep. The hunt has the larger ones, and each operation at each URL.
-gate-memory: build s3-server ## every load within 256 MiB
+gate-memory: build s3-server ## every load within 256 MiB, also over HTTP/2 and through an edge
 	$(LONG_E2E) ./integration/memory -skip 'TestEveryOperationKeepsToTheBudgets|Test/^(512|1024)MiB' $(REPORT)
+	$(PROVE) -parallel 6 -timeout 30m ./integration/memory -http2 $(REPORT)
+	$(PROVE) -parallel 6 -timeout 30m ./integration/memory -run TestEveryOperationKeepsToTheBudgets -edge $(REPORT)
 
 # The hunt has the models' further seeds, the SDK's other suites on a cluster, and the engines over HTTP/1.1.
 gate-clients: long-tools ## the official clients on every deployment, relays and session stores

@@ -72,7 +72,7 @@ func (l *load) write(prefix string, writers, size int) (stop func()) {
 	random := testtier.Random(l.t)
 	var all sync.WaitGroup
 	for i := range writers {
-		client, name := wire.New(l.servers[i%len(l.servers)].URL()), fmt.Sprint(prefix, i)
+		client, name := wire.Over(l.servers[i%len(l.servers)].URL(), newTransport(*overHTTP2)), fmt.Sprint(prefix, i)
 		all.Go(func() {
 			defer client.CloseIdleConnections()
 			for created := false; ctx.Err() == nil; {

@@ -94,9 +94,12 @@ type site struct {
 func newSite(t *testing.T, nodes int, method, template string) *site {
 	program, args := limited(t, 256*mib), []string{"--groups", "3", "--pprof", "--allow-loopback-webhooks"}
 	s := &site{method: method, template: template, nameBytes: 1021, clients: testtier.Scale(40, 200)}
-	if nodes == 1 {
+	switch {
+	case *throughEdge:
+		s.load = newLoad(t, startWithEdge(t, program, args...)...)
+	case nodes == 1:
 		s.load = newLoad(t, harness.Start(t, harness.Config{Binary: program, Args: args}))
-	} else {
+	default:
 		s.load = newLoad(t, serversOf(cluster.Start(t, cluster.Config{Binary: program, Args: args}).Nodes()...)...)
 	}
 	s.client = wire.NewPatient(s.servers[0].URL())
@@ -180,7 +183,7 @@ func (s *site) press(p pressure) {
 	if len(p.request(0).body) > 2*mib && !testtier.IsLong() {
 		rounds = 1
 	}
-	transport := &http.Transport{MaxIdleConnsPerHost: s.clients, DisableCompression: true}
+	transport := newTransport(*overHTTP2)
 	defer transport.CloseIdleConnections()
 	last, statuses := make([]*http.Response, s.clients), make(map[int]int)
 	var all sync.WaitGroup
@@ -188,7 +191,7 @@ func (s *site) press(p pressure) {
 		all.Go(func() {
 			for round := range rounds {
 				finish(last[c])
-				last[c] = s.send(transport, s.servers[c%len(s.servers)], p.request(round*s.clients+c))
+				last[c] = s.send(transport, s.serverOf(c), p.request(round*s.clients+c))
 				if last[c] != nil {
 					s.mu.Lock()
 					statuses[last[c].StatusCode]++
@@ -213,6 +216,14 @@ func (s *site) press(p pressure) {
 		s.wantAnswer(transport, p)
 	}
 	s.wantUncountedWithin(maxCaches, "afterwards")
+}
+
+// serverOf returns the server to which a client sends its requests.
+func (s *site) serverOf(client int) *harness.Server {
+	if *throughEdge {
+		return s.servers[0]
+	}
+	return s.servers[client%len(s.servers)]
 }
 
 // wantAnswer repeats a request until it is not refused, and so shows that the case reaches its
