@@ -1537,6 +1537,7 @@ components:
             properties:
               wake_id: { type: string }
               generation: { type: integer }
+              token: { type: string, description: Ignored. The token belongs in `Authorization`. }
               acks:
                 type: array
                 maxItems: 20000
@@ -1730,7 +1731,7 @@ components:
         compact_state: *switch
         yjs: *switch
     attributes:
-      description: What an application notes about a stream, 16 KiB at most. Other fields are dropped.
+      description: What an application notes about a stream, 16 KiB at most. Any other field gets 400.
       type: object
       properties:
         title: { type: string }

@@ -7,7 +7,9 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"maps"
 	"net/http"
+	"slices"
 
 	"ursula/core/httpapi/access"
 	"ursula/core/store"
@@ -79,6 +81,9 @@ func (h *attributeHandler) put(w http.ResponseWriter, r *http.Request, t target)
 	} else if err != nil {
 		return err
 	}
+	if err := b.decodeText(r.Context(), errAttributes); err != nil {
+		return err
+	}
 	c := stream.Command{Op: stream.OpAttributes, Name: t.name, If: condition}
 	if c.Attributes, err = parseAttributes(b.data); err != nil {
 		return err
@@ -99,14 +104,14 @@ func (h *attributeHandler) put(w http.ResponseWriter, r *http.Request, t target)
 
 var errLongAttributes = fmt.Errorf("%w: longer than %d bytes", errAttributes, stream.MaxAttributes)
 
-// knownAttributes are the fields that a stream's attributes may have. Other fields are dropped.
+// knownAttributes are the fields that a stream's attributes may have.
 type knownAttributes struct {
 	Title    *string        `json:"title,omitempty"`
 	Metadata map[string]any `json:"metadata,omitempty"`
 }
 
-// parseAttributes returns a normalized copy of a JSON text: only the known fields, with sorted keys
-// and without white space. It returns nil if these fields are empty.
+// parseAttributes returns a normalized copy of a JSON text, with sorted keys and without white
+// space. It returns nil if all fields are empty.
 func parseAttributes(text []byte) ([]byte, error) {
 	if len(text) > stream.MaxAttributes {
 		return nil, errLongAttributes
@@ -117,7 +122,7 @@ func parseAttributes(text []byte) ([]byte, error) {
 	}
 	known, err := decodeAttributes(text)
 	if err != nil {
-		return nil, fmt.Errorf("%w: an object is expected, with a string \"title\" and an object \"metadata\", both optional", errAttributes)
+		return nil, err
 	}
 	if known.Title == nil && len(known.Metadata) == 0 {
 		return nil, nil
@@ -134,19 +139,28 @@ func parseAttributes(text []byte) ([]byte, error) {
 	return bytes.TrimSuffix(normal.Bytes(), []byte("\n")), nil
 }
 
+var errAttributesForm = fmt.Errorf(`%w: an object is expected, with a string "title" and an object "metadata", both optional`, errAttributes)
+
 func decodeAttributes(text []byte) (known knownAttributes, err error) {
 	// This is not a struct, whose field names would match in any case, e.g. "Title".
 	var fields map[string]json.RawMessage
 	if err = decode(text, &fields); err != nil || fields == nil {
-		return known, errAttributes
+		return known, errAttributesForm
 	}
-	if title := fields["title"]; title != nil {
-		err = decode(title, &known.Title)
+	for _, name := range slices.Sorted(maps.Keys(fields)) {
+		switch name {
+		case "title":
+			err = decode(fields[name], &known.Title)
+		case "metadata":
+			err = decode(fields[name], &known.Metadata)
+		default:
+			return known, fmt.Errorf(`%w: unknown field %.80q; fields other than "title" belong in the object "metadata"`, errAttributes, name)
+		}
+		if err != nil {
+			return known, errAttributesForm
+		}
 	}
-	if metadata := fields["metadata"]; metadata != nil && err == nil {
-		err = decode(metadata, &known.Metadata)
-	}
-	return known, err
+	return known, nil
 }
 
 // decode unmarshals JSON without converting numbers to floats.

@@ -11,7 +11,6 @@ func TestAttributesHaveOneForm(t *testing.T) {
 	for text, want := range map[string]string{
 		`{}`:                                     "",
 		` { "title" : null, "metadata" : { } } `: "",
-		`{"Title":"a","agent":{"id":1}}`:         "",
 		`{"title":""}`:                           `{"title":""}`,
 		`{"metadata":{"b":1.50,"a":[]},"title":"<ü"}`: `{"title":"<ü","metadata":{"a":[],"b":1.50}}`,
 		`{"metadata":{"n":12345678901234567890}}`:     `{"metadata":{"n":12345678901234567890}}`,
@@ -33,7 +32,7 @@ func TestAttributes(t *testing.T) {
 		t.Errorf("no attributes: %+v", r)
 	}
 	before := s.do("GET", "s", "")
-	s.expect(s.do("PUT", attrs, `{"title":"a", "other":1}`, "Content-Type", "application/json; charset=utf-8"), 204)
+	s.expect(s.do("PUT", attrs, `{"title": "a"}`, "Content-Type", "application/json; charset=utf-8"), 204)
 	if r := s.do("GET", attrs, ""); r.body != `{"title":"a"}` {
 		t.Errorf("read %s", r.body)
 	}
@@ -50,6 +49,7 @@ func TestAttributesThatAreRefused(t *testing.T) {
 	s.create("s", "text/plain", "", "Stream-Attrs", `{"metadata":{"a":1}}`)
 	long := `{"title":"` + strings.Repeat("x", stream.MaxAttributes) + `"}`
 	for _, text := range []string{``, `null`, `"title"`, `[{"title":"a"}]`, `{"title":1}`, `{"metadata":[]}`, `{"title":"a"`, long,
+		`{"owner":"ann"}`, `{"title":"a","owner":null}`, `{"Title":"a"}`, `{"title":"` + "\xe4" + `"}`,
 		`{"title":"` + strings.Repeat("\u2028", stream.MaxAttributes/4) + `"}`} {
 		s.expect(s.do("PUT", "__ds/attrs/s", text, "Content-Type", "application/json"), 400)
 		s.expect(s.do("PUT", "new", "", "Stream-Attrs", text), 400)

@@ -4,12 +4,14 @@ import (
 	"bytes"
 	"context"
 	"encoding/json"
+	"errors"
 	"io"
 	"maps"
 	"net/http"
 	"strings"
 
 	"ursula/core/httpapi/access"
+	"ursula/core/httpapi/problem"
 )
 
 // controlHandler passes requests below a root's __ds to the subscription API (package control).
@@ -78,7 +80,9 @@ func (h *controlHandler) serve(w http.ResponseWriter, r *http.Request, t target)
 		if err := b.read(r, limit); err != nil {
 			return err
 		}
-		h.next.ServeHTTP(buffered, withBody(r, b.data))
+		if err := h.serveText(buffered, r, b); err != nil {
+			return err
+		}
 	}
 	if isReport && buffered.status == http.StatusUnauthorized && access.Credential(r) != "" && !isExpiredToken(buffered.body) {
 		if err := h.countAsAnonymous(r, name); err != nil {
@@ -87,6 +91,24 @@ func (h *controlHandler) serve(w http.ResponseWriter, r *http.Request, t target)
 		}
 	}
 	return buffered.send()
+}
+
+var errControlText = errors.New("request body is not text")
+
+// serveText passes a request on with its body as UTF-8. It refuses other bodies in the form of
+// package control's errors.
+func (h *controlHandler) serveText(w http.ResponseWriter, r *http.Request, b *body) error {
+	switch err := b.decodeText(r.Context(), errControlText); {
+	case errors.Is(err, errControlText):
+		p := problem.Problem{Status: http.StatusBadRequest, Code: "invalid-request", Detail: err.Error()}
+		p.Extra = map[string]any{"error": map[string]string{"code": "INVALID_REQUEST", "message": p.Detail}}
+		problem.WriteError(w, err, p)
+	case err != nil:
+		return err
+	default:
+		h.next.ServeHTTP(w, withBody(r, b.data))
+	}
+	return nil
 }
 
 // mayBeLarge reports whether a request's body may exceed smallBody once it is decoded.

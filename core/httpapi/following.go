@@ -153,6 +153,9 @@ func (f *followRequest) admitList(r *http.Request, bucket string) error {
 	if err := b.read(r, maxFollowList); err != nil {
 		return err
 	}
+	if err := b.decodeText(r.Context(), errFollowList); err != nil {
+		return err
+	}
 	if err := f.checkList(r.Context(), b, bucket); err != nil {
 		return err
 	}

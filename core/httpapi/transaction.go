@@ -79,6 +79,9 @@ func (a *appender) transactionBody(c *stream.Command, b *body, r *http.Request, 
 	if err == nil {
 		err = b.read(r, a.bodies.maxBody)
 	}
+	if err == nil {
+		err = b.decodeText(r.Context(), errTransaction)
+	}
 	if err != nil {
 		return err
 	}

@@ -231,3 +231,21 @@ func TestFailuresOfTheServerAreRetryable(t *testing.T) {
 		t.Errorf("answered %d %v %s", w.Code, w.Header(), w.Body)
 	}
 }
+
+func TestUnknownFieldsAreRefusedByName(t *testing.T) {
+	s := newSite(t, control.Options{})
+	s.want(201, "PUT", "/subscriptions/p", `{"type":"pull-wake","pattern":"a","wake_stream":"w"}`)
+	for _, c := range []struct{ field, method, path, body string }{
+		{"leaseTtlMs", "PUT", "new", `{"type":"pull-wake","pattern":"a","wake_stream":"w","leaseTtlMs":5000}`},
+		{"headers", "PUT", "new", `{"type":"webhook","pattern":"a","webhook":{"url":"https://a.example","headers":{}}}`},
+		{"from", "POST", "p/streams", `{"streams":["b"],"from":"-1"}`},
+		{"lease", "POST", "p/claim", `{"worker":"w","lease":5000}`},
+		{"wakeId", "POST", "p/release", `{"wakeId":"w"}`},
+	} {
+		refusal := s.wantError(400, "INVALID_REQUEST", c.method, "/subscriptions/"+c.path, c.body, "token")
+		if message := fmt.Sprint(refusal["message"]); !strings.Contains(message, `unknown field "`+c.field+`"`) {
+			t.Errorf("%s: %s", c.body, message)
+		}
+	}
+	s.want(404, "GET", "/subscriptions/new", "")
+}

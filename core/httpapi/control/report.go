@@ -34,12 +34,13 @@ func readReport(r *http.Request) (subscription.Report, error) {
 	}
 	d := reportDecoder{text: io.LimitedReader{R: r.Body, N: maxGap}, report: subscription.Report{Token: token}}
 	d.json = json.NewDecoder(&d.text)
+	d.json.DisallowUnknownFields()
 	err := d.object()
 	if err != nil && d.text.N == 0 {
 		err = fmt.Errorf("%d bytes have no complete ack", maxGap)
 	}
 	if err != nil && !errors.Is(err, errTooMany) {
-		err = fmt.Errorf("%w: %w", errBody, err)
+		err = fmt.Errorf("%w: %.200v", errBody, err)
 	}
 	return d.report, err
 }
@@ -75,13 +76,17 @@ func (d *reportDecoder) object() error {
 }
 
 // member decodes the value of the named JSON field. Like json.Unmarshal, it matches names
-// case-insensitively, and skips unknown fields.
+// case-insensitively.
 func (d *reportDecoder) member(name string) error {
 	switch strings.ToLower(name) {
 	case "wake_id":
 		return d.json.Decode(&d.report.WakeID)
 	case "generation":
 		return d.json.Decode(&d.report.Generation)
+	case "token":
+		// A worker may repeat the token of its claim along with the wake's ID. Only the header
+		// counts.
+		return d.json.Decode(new(string))
 	case "done":
 		return d.json.Decode(&d.report.Done)
 	case "list":
@@ -93,7 +98,7 @@ func (d *reportDecoder) member(name string) error {
 	case "attempts":
 		return d.array(name, d.attempt)
 	}
-	return d.json.Decode(new(json.RawMessage))
+	return fmt.Errorf("unknown field %.80q", name)
 }
 
 func (d *reportDecoder) array(name string, item func() error) error {

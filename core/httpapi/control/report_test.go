@@ -9,6 +9,9 @@ import (
 	"strings"
 	"testing"
 
+	"golang.org/x/text/encoding/unicode"
+
+	"ursula/core/base/textfile"
 	"ursula/core/httpapi"
 	"ursula/core/httpapi/access"
 	"ursula/core/stream"
@@ -71,11 +74,16 @@ func TestFormAndLimitsOfAReport(t *testing.T) {
 		action, body string
 		want         int
 	}{
-		{"ack", ` {"other":{"acks":[1]},"acks":null,"Done":true} `, 200},
+		{"ack", ` {"acks":null,"Done":true} `, 200},
+		{"ack", `{"done":true,"token":"of the claim"}`, 200},
+		{"ack", `{"done":true,"ack":[]}`, 400},
+		{"ack", `{"acks":[{"stream":"a","close":true}]}`, 400},
+		{"callback", `{"attempts":[{"stream":"a","retryInMs":1}]}`, 400},
+		{"ack", `{"attempts":[{"stream":"a","error":"cut by JavaScript: \ud83d"}]}`, 200},
 		{"ack", reportOf(maxAcks, "a"), 200},
 		{"ack", reportOf(maxAcks+1, "a"), 413},
 		{"ack", reportOf(1, long[:maxAckBytes]), 400},
-		{"ack", `{"other":"` + long + `"}`, 400},
+		{"ack", `{"wake_id":"` + long + `"}`, 400},
 		{"ack", `{}` + strings.Repeat(" ", maxGap) + `{}`, 400},
 		{"ack", ``, 400},
 		{"ack", `null`, 400},
@@ -94,6 +102,24 @@ func TestFormAndLimitsOfAReport(t *testing.T) {
 	} {
 		if got, _ := postReport(c.action, c.body); got != c.want {
 			t.Errorf("%s of %.60q: status %d, want %d", c.action, c.body, got, c.want)
+		}
+	}
+}
+
+func TestBodiesAreDecodedLikeFiles(t *testing.T) {
+	const text = `{"acks":[{"stream":"aufträge"}]}` + "\r\n"
+	utf16, err := unicode.UTF16(unicode.LittleEndian, unicode.UseBOM).NewEncoder().String(text)
+	if err != nil {
+		t.Fatal(err)
+	}
+	for _, body := range []string{text, textfile.BOM + text, utf16} {
+		if status, report := postReport("ack", body); status != http.StatusOK || report.Acks[0].Stream != "aufträge" {
+			t.Errorf("%q: status %d, %+v", body, status, report)
+		}
+	}
+	for _, action := range []string{"ack", "callback", "release", "claim", "streams"} {
+		if status, _ := postReport(action, `{"wake_id":"`+"\xe4"+`"}`); status != http.StatusBadRequest {
+			t.Errorf("%s in Windows-1252: status %d", action, status)
 		}
 	}
 }

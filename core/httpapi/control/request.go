@@ -1,11 +1,12 @@
 package control
 
 import (
-	"encoding/json"
+	"bytes"
+	jsonv1 "encoding/json"
+	"encoding/json/v2"
 	"fmt"
 	"io"
 	"net/http"
-	"strings"
 
 	"ursula/core/subscription/wake"
 )
@@ -13,8 +14,7 @@ import (
 // MaxStreams is how many streams one request may add to a subscription.
 const MaxStreams = 1000
 
-// createRequest is the body of the PUT that creates a subscription (PROTOCOL.md 6.2). JSON fields
-// that are not listed are ignored.
+// createRequest is the body of the PUT that creates a subscription (PROTOCOL.md 6.2).
 type createRequest struct {
 	Type    string   `json:"type"`
 	Pattern string   `json:"pattern"`
@@ -90,17 +90,18 @@ type claimRequest struct {
 	WakeID   string `json:"wake_id"`
 }
 
-// readJSON reads a body that is one JSON object. httpapi.Handler bounds its size.
+// readJSON reads a body that is one JSON object without unknown fields. httpapi.Handler bounds its
+// size, and has checked that it is UTF-8.
 func readJSON(r *http.Request, into any) error {
 	raw, err := io.ReadAll(r.Body)
 	if err != nil {
 		return fmt.Errorf("%w: %w", errBody, err)
 	}
-	if trimmed := strings.TrimLeft(string(raw), " \t\r\n"); !strings.HasPrefix(trimmed, "{") {
+	if !bytes.HasPrefix(bytes.TrimLeft(raw, " \t\r\n"), []byte("{")) {
 		return errBody
 	}
-	if err := json.Unmarshal(raw, into); err != nil {
-		return fmt.Errorf("%w: %w", errBody, err)
+	if err := json.Unmarshal(raw, into, jsonv1.DefaultOptionsV1(), json.RejectUnknownMembers(true)); err != nil {
+		return fmt.Errorf("%w: %.200v", errBody, err)
 	}
 	return nil
 }
