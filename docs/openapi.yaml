@@ -447,7 +447,7 @@ paths:
       responses: &appendBatchResponses
         "412": { $ref: "#/components/responses/unmet" }
         "200":
-          description: An answer to each append, in order. Some may have failed.
+          description: All appends are stored. The array has an answer to each, in order.
           headers:
             ETag: { $ref: "#/components/headers/etag" }
             Stream-Extensions: { $ref: "#/components/headers/extensions" }
@@ -466,8 +466,6 @@ paths:
                     stream_closed: { type: boolean }
                     stream_record_start: { $ref: "#/components/schemas/integer" }
                     stream_record_next: { $ref: "#/components/schemas/integer" }
-                    error_code: { type: string }
-                    error: { type: string }
         "400": { $ref: "#/components/responses/invalid" }
         default: { $ref: "#/components/responses/problem" }
 

@@ -63,8 +63,7 @@ const MaxBatchAppends = 512
 
 // AppendBatchIf makes several appends in one request, if the stream's ETag matches. It retries
 // after temporary failures, so ErrPrecondition may also mean that an earlier attempt has succeeded.
-// In a JSON stream, the server skips invalid appends and stores the others; the error then names
-// the first one.
+// One invalid append fails them all.
 func (s *Stream) AppendBatchIf(ctx context.Context, appends [][]byte, contentType, etag string) (o Outcome, err error) {
 	if etag == "" {
 		return o, errors.New("append: the condition has no ETag")
@@ -84,7 +83,7 @@ func (s *Stream) AppendBatchIf(ctx context.Context, appends [][]byte, contentTyp
 		return o, err
 	}
 	for i, result := range results {
-		if result.Error != "" {
+		if result.Error != "" { // a server of 0.10 reports refusals here, with status 200
 			return Outcome{}, fmt.Errorf("append %d of the batch: %s", i, result.Error)
 		}
 		o = Outcome{Next: result.Next, ETag: header.Get(headerETag)}

@@ -62,36 +62,27 @@ func batchCommand(head http.Header, name stream.Name) (*stream.Command, error) {
 	return &stream.Command{Op: stream.OpAppend, Name: name, ContentType: contentType, If: condition, Identity: identity}, err
 }
 
-// appendFrames appends the valid frames of a batch, and releases the body. A frame is one append's
-// data, preceded by its length.
+// appendFrames appends all frames of a batch or none, and releases the body. A frame is one
+// append's data, preceded by its length.
 func (a *appender) appendFrames(w http.ResponseWriter, r *http.Request, b *body, c *stream.Command) error {
-	results, err := b.unframe(r.Context(), &a.settings, c)
+	ends, err := b.unframe(r.Context(), &a.settings, c)
 	if err != nil {
 		b.release(true)
 		return err
 	}
 	c.Data = b.data
-	if ends := batchEnds(results); len(ends) > 1 && !stream.IsJSON(c.ContentType) {
+	if len(ends) > 1 && !stream.IsJSON(c.ContentType) {
 		c.Ends = ends[:len(ends)-1]
 	}
-	var result stream.Result
-	if len(c.Data) > 0 {
-		result, err = a.writer.Append(r.Context(), c)
-	}
-	if err != nil && isTemporary(errorTable.Match(err).Status) {
-		b.release(false)
-		return err
-	}
-	if errors.Is(err, stream.ErrPrecondition) || errors.Is(err, stream.ErrIdentity) {
+	result, err := a.writer.Append(r.Context(), c)
+	if err != nil {
 		b.release(false)
 		a.errs.fail(w, r, err, result)
 		return nil
 	}
-	if err == nil && len(c.Data) > 0 {
-		setETag(w.Header(), resultTag(&result))
-	}
-	fillFrameResults(results, c.Data, &result, err)
-	b.release(err == nil)
+	results := frameResults(c.Data, ends, &result)
+	b.release(true)
+	setETag(w.Header(), resultTag(&result))
 	setRecords(w.Header(), result.Records)
 	setContentType(w.Header(), "application/json")
 	return json.NewEncoder(w).Encode(results)
@@ -105,22 +96,12 @@ type frameResult struct {
 	RecordStart *uint64 `json:"stream_record_start,omitempty"`
 	RecordNext  *uint64 `json:"stream_record_next,omitempty"`
 	ETag        string  `json:"etag,omitempty"` // set only for an operation with if_match
-	Code        string  `json:"error_code,omitempty"`
-	Error       string  `json:"error,omitempty"`
-
-	end int // end of this frame's data within the batch's data; 0 for an invalid frame
-}
-
-func (a *frameResult) refuse(err error) {
-	p := problemOf(err)
-	a.Status, a.Code, a.Error = p.Status, p.Code, p.Detail
 }
 
 // unframe converts the body of a batch into the bytes to append. The body is a sequence of frames,
 // each a length followed by the data of one append. unframe replaces b.data with that data as the
-// stream stores it, and returns a result for each frame. In a batch of JSON, a frame with invalid
-// JSON gets an error result and is left out.
-func (b *body) unframe(ctx context.Context, settings *configured.Writes, c *stream.Command) ([]*frameResult, error) {
+// stream stores it, and returns where each append ends in it.
+func (b *body) unframe(ctx context.Context, settings *configured.Writes, c *stream.Command) (ends []uint64, err error) {
 	frames, err := splitFrames(b.data)
 	if err == nil {
 		err = settings.CheckUpdates(ctx, c, frames...)
@@ -139,25 +120,23 @@ func (b *body) unframe(ctx context.Context, settings *configured.Writes, c *stre
 			return nil, err
 		}
 	}
-	results := make([]*frameResult, len(frames))
+	ends = make([]uint64, len(frames))
 	for i, frame := range frames {
-		results[i] = &frameResult{}
 		if from := len(data); !isJSON {
 			data = append(data, frame...)
 		} else if data, err = stream.FrameJSON(data, frame, false); err != nil {
-			results[i].refuse(err)
-			continue
+			return nil, fmt.Errorf("frame %d: %w", i+1, err)
 		} else if data, err = settings.Mark(ctx, c.Name, data, from); err != nil {
 			return nil, err
 		}
-		results[i].end = len(data)
+		ends[i] = uint64(len(data))
 	}
 	if isJSON {
 		b.replace(ctx, data)
 	} else {
 		b.data = data
 	}
-	return results, nil
+	return ends, nil
 }
 
 // splitFrames splits the body of a batch into the data of its appends. In the body, each is
@@ -185,42 +164,21 @@ func splitFrames(body []byte) (frames [][]byte, err error) {
 
 var errFrames = errors.New("body is not a sequence of frames, each behind its length in four bytes")
 
-// batchEnds returns where each valid append of a batch ends, in bytes from the start of the batch's
-// data. Invalid appends are skipped, because they are not part of that data.
-func batchEnds(results []*frameResult) (ends []uint64) {
-	for _, a := range results {
-		if a.end > 0 {
-			ends = append(ends, uint64(a.end))
-		}
-	}
-	return ends
-}
-
-// fillFrameResults fills in the result that the client gets for each frame of a batch. A frame
-// holds the data of one append. Invalid frames are skipped, because they already have their result.
-// The valid frames share one outcome: all were appended if err is nil, and otherwise all were
-// rejected with err.
-func fillFrameResults(results []*frameResult, data []byte, result *stream.Result, err error) {
-	from, record, first := 0, result.Records.From, result.Next.Position-uint64(len(data))
-	for _, a := range results {
-		if a.end == 0 {
-			continue
-		}
-		a.Closed = result.Closed
-		if err != nil {
-			a.refuse(err)
-			if result.Next != (stream.Offset{}) {
-				a.NextOffset = result.Next.String()
-			}
-			continue
-		}
+// frameResults returns the result of each append of a stored batch. ends says where each ends in
+// data.
+func frameResults(data []byte, ends []uint64, result *stream.Result) []frameResult {
+	results := make([]frameResult, len(ends))
+	from, record, first := uint64(0), result.Records.From, result.Next.Position-uint64(len(data))
+	for i, end := range ends {
+		a := &results[i]
 		a.Status = http.StatusNoContent
-		a.NextOffset = stream.Offset{Position: first + uint64(a.end), Incarnation: result.Next.Incarnation}.String()
+		a.NextOffset = stream.Offset{Position: first + end, Incarnation: result.Next.Incarnation}.String()
 		if result.Records.Counted {
-			next := record + stream.CountRecords(data[from:a.end])
+			next := record + stream.CountRecords(data[from:end])
 			a.RecordStart, a.RecordNext = new(record), new(next)
 			record = next
 		}
-		from = a.end
+		from = end
 	}
+	return results
 }

@@ -105,7 +105,7 @@ func TestWritesMatchTheIdentity(t *testing.T) {
 		}
 		return bodies
 	}
-	write("any", 404, 404, 200, 404, 404, 404) // a batch has the status of each frame in its body
+	write("any", 404, 404, 404, 404, 404, 404)
 	identity := do(201, http.MethodPut, url, "").Header().Get(hIdentity)
 	write("a.b", 400, 400, 400, 400, 400, 400)
 	for _, body := range write("other", 412, 412, 412, 412, 412, 412) {

@@ -272,13 +272,18 @@ func (s *server) batch(path, contentType, body string, headers ...string) (int, 
 func TestBatchesOfMessages(t *testing.T) {
 	s := serve(t, nil)
 	s.create("a", jsonBody, `[0]`)
-	status, answers := s.batch("a", jsonBody, framed(`{"n":1}`, `[2, 3,4,5,6,7,8]`, `no`, `[]`, ` 9 `))
-	if status != 200 || len(answers) != 5 {
+	for invalid, code := range map[string]string{`no`: "invalid-json", `[]`: "empty-array", "\"\xe4\"": "invalid-json"} {
+		r := s.do("POST", reserved+"/"+partBatch+"/a", framed(`1`, invalid, `3`), "Content-Type", jsonBody)
+		if r.status != 400 || !strings.Contains(r.body, code) || !strings.Contains(r.body, "frame 2: ") {
+			t.Errorf("with the frame %q: %d %s", invalid, r.status, r.body)
+		}
+	}
+	status, answers := s.batch("a", jsonBody, framed(`{"n":1}`, `[2, 3,4,5,6,7,8]`, ` 9 `))
+	if status != 200 || len(answers) != 3 {
 		t.Fatalf("%d: %+v", status, answers)
 	}
-	for i, want := range []struct{ status, start, next int }{{204, 1, 2}, {204, 2, 9}, {400, 0, 0}, {400, 0, 0}, {204, 9, 10}} {
-		a := answers[i]
-		if a.Status != want.status || want.next > 0 && (int(*a.RecordStart) != want.start || int(*a.RecordNext) != want.next) || (a.Code != "") != (want.next == 0) {
+	for i, want := range []struct{ start, next uint64 }{{1, 2}, {2, 9}, {9, 10}} {
+		if a := answers[i]; a.Status != 204 || *a.RecordStart != want.start || *a.RecordNext != want.next {
 			t.Errorf("frame %d: %+v, want %+v", i, a, want)
 		}
 	}
@@ -299,12 +304,10 @@ func TestBatchesOfBytes(t *testing.T) {
 	}
 	// each frame is a record: the sub-offset of a fork counts within one
 	s.do("POST", "a", "", "Stream-Closed", "true")
-	status, answers = s.batch("a", "text/plain", framed("x", "y"))
-	if status != 200 || len(answers) != 2 || answers[1].Status != 409 || !answers[1].Closed || answers[1].NextOffset != offset(12) {
-		t.Errorf("of a closed stream: %d, %+v", status, answers)
-	}
-	if status, answers = s.batch("none", "text/plain", framed("x")); status != 200 || answers[0].Status != 404 {
-		t.Errorf("without a stream: %d, %+v", status, answers)
+	s.expect(s.do("POST", reserved+"/"+partBatch+"/a", framed("x", "y"), "Content-Type", "text/plain"), 409,
+		hStreamClosed, "true", hStreamNextOffset, offset(12))
+	if status, _ = s.batch("none", "text/plain", framed("x")); status != 404 {
+		t.Errorf("without a stream: %d", status)
 	}
 }
 

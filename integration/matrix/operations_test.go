@@ -111,13 +111,12 @@ func appends() []*operation {
 				}
 				return status(http.StatusPreconditionFailed)
 			}},
-		{name: "append a batch", needs: on(mayAppend), request: extension("POST", "append-batch", 0, frame+frame), withoutStream: true,
-			model: func(s *stream) outcome { // each frame has a status of its own
-				each := s.missing()
-				if s.exists {
-					each = s.append(http.StatusNoContent, added, added).Status
+		{name: "append a batch", needs: on(mayAppend), request: extension("POST", "append-batch", 0, frame+frame),
+			model: func(s *stream) outcome {
+				if result := s.append(http.StatusOK, added, added); result.Status != http.StatusOK {
+					return result
 				}
-				return content(fmt.Sprint(each), fmt.Sprint(each))
+				return content("204", "204") // each frame has a status of its own
 			}},
 		{name: "transaction", needs: []need{{mayAppend, itsKey}, {mayAppend, itself}}, affinityOnly: true,
 			request: func(f *fixture) request { return transaction(f, f.name) }, model: transact(1)},

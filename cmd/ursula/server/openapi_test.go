@@ -138,7 +138,7 @@ func (d *described) streams() {
 	d.send("createStream", request{path: at("fork"), header: map[string]string{"Stream-Forked-From": d.folder() + "a"}}, 201)
 	d.send("createStream", request{path: at("messages"), kind: inJSON, body: `[{"n":1},2]`}, 201)
 
-	two := request{path: at("messages"), kind: inJSON, body: "\x00\x00\x00\x011\x00\x00\x00\x02no"}
+	two := request{path: at("messages"), kind: inJSON, body: "\x00\x00\x00\x011\x00\x00\x00\x012"}
 	d.send("appendBatch", two, 200)
 	d.send("appendBatch", request{path: at("messages"), kind: inJSON, body: "no frame"}, 400)
 	d.send("appendToStream", request{path: at("messages"), kind: inJSON, body: "3", header: map[string]string{"Stream-Record-Match": "0"}}, 412)
