@@ -1577,7 +1577,7 @@ components:
       schema: { type: string, format: date-time }
     ignored:
       description: >-
-        Headers of the request that had no effect: those that apply only when a stream is created, `Write-Fence`, and a producer's
+        Headers of the request that had no effect: those that apply only when a stream is created, and a producer's
         `Stream-Closed` in a bucket with `yjs`.
       schema: { type: string }
     ignoredParameters:

@@ -196,6 +196,8 @@ func TestAsyncAppendsGetTheResponsesOfServeHTTP(t *testing.T) {
 		{"Stream-Seq", annAppends("i", "Stream-Seq: 2"), 204, taken},
 		{"stale Stream-Seq", annAppends("x", "Stream-Seq: 1"), 409, taken},
 		{"unmet Stream-Expected-Offset", annAppends("x", "Stream-Expected-Offset: -1"), 409, declined},
+		{"Write-Fence", annAppends("x", "Write-Fence: true"), 400, declined},
+		{"ephemeral", post(textURL+"?ephemeral=presence", "x", asAnn, typeText), 400, declined},
 		{"Stream-Incarnation", annAppends("x", "Stream-Incarnation: 1"), 400, declined},
 		{"other content type", post(textURL, "1", asAnn, typeJSON), 409, taken},
 		{"missing stream", post("/v1/stream/missing", "x", asAnn, typeText), 404, taken},

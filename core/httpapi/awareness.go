@@ -53,12 +53,16 @@ func channelOf(r *http.Request, t target) (awareness.Key, error) {
 func checkAwarenessHeaders(response http.Header, r *http.Request, on routes) error {
 	var ignored []string
 	for name := range r.Header {
-		switch {
-		case name == hIfMatch || on&streamWrites != 0 && (name == hIfNoneMatch || name == hIdentityMatch || name == hRecordMatch || name == hExpectedOffset || name == hIncarnation):
-			return fmt.Errorf("%w: %s is not supported on an awareness channel", errHeader, name)
-		case lookUp(knownHeaders[:], name) >= 0:
-			ignored = append(ignored, name)
+		i := lookUp(knownHeaders[:], name)
+		if i < 0 {
+			continue
 		}
+		isCondition := name == hIfNoneMatch || name == hIdentityMatch || name == hRecordMatch || name == hExpectedOffset
+		ofOtherServer := knownHeaders[i].honoured == 0
+		if name == hIfMatch || on&streamWrites != 0 && (isCondition || ofOtherServer) {
+			return fmt.Errorf("%w: %s is not supported on an awareness channel", errHeader, name)
+		}
+		ignored = append(ignored, name)
 	}
 	reportIgnored(response, hIgnored, ignored, on)
 	return nil

@@ -41,6 +41,7 @@ const (
 	lists      = getList | getStreams
 	wholeReads = getAttributes | getBootstrap | getBucket | lists | getControl
 	handleUses = streamReads | appendStream | deleteStream
+	allReads   = allRoutes&^writes | followList
 )
 
 const (
@@ -50,12 +51,16 @@ const (
 	onSnapshot = "it belongs on the PUT of a snapshot"
 	onRead     = "it belongs on the GET of a stream"
 	onList     = "it belongs on a listing"
+	inOnePut   = "this server takes a whole snapshot in the body of one PUT"
 )
 
-// Headers that this server does not implement.
+// Headers of other servers, which change the outcome of a write there.
 const (
-	hWriteFence  = "Write-Fence"        // header from a protocol proposal
-	hIncarnation = "Stream-Incarnation" // a condition of the Rust server
+	hWriteFence     = "Write-Fence" // from a protocol proposal
+	hIncarnation    = "Stream-Incarnation"
+	hProducerDigest = "Producer-Digest"
+	hSnapshotParts  = "Stream-Snapshot-Parts"
+	hSnapshotPacks  = "Stream-Snapshot-Packs"
 )
 
 var knownHeaders = [...]input{
@@ -78,8 +83,11 @@ var knownHeaders = [...]input{
 		"it belongs on an append, batch or delete of a stream; operations of a transaction have identity_match",
 	},
 	{hExpectedOffset, appendStream, streamReads, "it belongs on a single append; other writes have If-Match"},
-	{hIncarnation, 0, allRoutes&^writes | followList, "this server has Stream-Identity-Match instead"},
-	{hWriteFence, 0, allRoutes, ""},
+	{hIncarnation, 0, allReads, "this server has Stream-Identity-Match instead"},
+	{hWriteFence, 0, allReads, "this server fences writers by Producer-Epoch or If-Match instead"},
+	{hProducerDigest, 0, allReads, "this server recognizes a retry by its producer's epoch and sequence number alone"},
+	{hSnapshotParts, 0, allReads, inOnePut},
+	{hSnapshotPacks, 0, allReads, inOnePut},
 	{hSnapshotMatch, putSnapshot, 0, onSnapshot},
 	{hSnapshotDigest, putSnapshot, 0, onSnapshot},
 	{
@@ -118,6 +126,8 @@ var knownParameters = [...]input{
 	{"deleted", getStreams, 0, onList + " of streams that is not live"},
 	{awarenessParameter, streamReads | streamWrites, 0, "it belongs on the URL of a stream; an entry of a list has a member for it"},
 	{"purge", deleteBucket, 0, "it belongs on the DELETE of a bucket"},
+	// Loro's clients post presence with this parameter, and expect it not to be stored.
+	{"ephemeral", 0, allReads, "this server relays presence with the parameter awareness instead"},
 }
 
 // lookUp returns the index of a name in a table, or -1.

@@ -232,3 +232,17 @@ func TestAmbiguousHeaders(t *testing.T) {
 		}
 	}
 }
+
+func TestWritesForOtherServersAreRefused(t *testing.T) {
+	s := serve(t, nil)
+	s.create("doc", plainText, "edit")
+	for _, path := range []string{"doc?", "doc?awareness=cursors&"} {
+		s.expect(s.do("POST", path+"ephemeral=presence", "x", "Content-Type", plainText), 400)
+		for _, name := range []string{"Write-Fence", "Producer-Digest", "Stream-Snapshot-Parts", "Stream-Snapshot-Packs"} {
+			s.expect(s.do("POST", path, "x", "Content-Type", plainText, name, "1"), 400)
+		}
+	}
+	if r := s.do("GET", "doc?ephemeral=presence", "", "Write-Fence", "true"); r.body != "edit" {
+		t.Errorf("the stream has %q", r.body)
+	}
+}
