@@ -95,10 +95,10 @@ func (a *appender) prepare(c *stream.Command, b *body, r *http.Request) (toDocum
 	if err := b.read(r, a.bodies.maxBody); err != nil {
 		return false, err
 	}
-	if err := a.appendBody(c, b, r); err != nil || !mayTargetDocument(r, c) {
+	if err := a.appendBody(c, b, r); err != nil {
 		return false, err
 	}
-	return a.settings.HasDocuments(r.Context(), c.Name)
+	return a.targetsDocument(r, c)
 }
 
 // respond writes the response to an append.

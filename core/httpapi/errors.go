@@ -96,6 +96,7 @@ var errorTable = problem.Access(
 	problem.On(awareness.ErrLimit, http.StatusTooManyRequests, "too-much-awareness"),
 	problem.On(errFrames, http.StatusBadRequest, "invalid-frames"),
 	problem.On(configured.ErrUnframed, http.StatusBadRequest, "invalid-update"),
+	problem.On(errNeedsYjs, http.StatusUnprocessableEntity, "setting-required"),
 	problem.On(errTooManyFrames, http.StatusRequestEntityTooLarge, "too-many-frames"),
 	problem.On(store.ErrTooLarge, http.StatusRequestEntityTooLarge, "body-too-large"),
 	problem.On(errBodyTooLong, http.StatusRequestEntityTooLarge, "body-too-large"),

@@ -30,7 +30,7 @@ func own() []error {
 		errAttributes, errFollowList, errTransaction, errTrimmed, errBeyondRecord, errFrames, configured.ErrUnframed, errTooManyFrames, store.ErrSnapshotNotFound, errNeededSnapshot, errSnapshotDigest,
 		errEmptyMessage, awareness.ErrName, awareness.ErrUnknown, awareness.ErrLimit,
 		access.ErrDenied, access.ErrUnauthenticated, access.ErrThrottled, access.ErrUnverifiable, stream.ErrForkSize,
-		store.ErrTooLarge, errOffsetMismatch,
+		store.ErrTooLarge, errOffsetMismatch, errNeedsYjs,
 	}
 }
 

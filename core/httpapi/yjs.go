@@ -5,9 +5,11 @@ import (
 	"fmt"
 	"net/http"
 	"net/url"
+	"strconv"
 	"strings"
 
 	"ursula/core/store"
+	"ursula/core/store/configured"
 	"ursula/core/store/namespace"
 	"ursula/core/stream"
 )
@@ -77,6 +79,25 @@ func (h *snapshotHandler) discover(w http.ResponseWriter, r *http.Request, t tar
 	return nil
 }
 
+// errNeedsYjs has status 422, because the provider's error then includes the response's body. After
+// 400 it does not, and the provider takes 403 and 409 for conflicts of its producer.
+var errNeedsYjs = errors.New("this Producer-Id is that of the official Yjs provider, which needs a bucket with the setting yjs: " +
+	"run ursula ctl bucket set BUCKET yjs=true. If you are not that provider, choose an ID that is not the stream's name and a number")
+
+// targetsDocument reports whether an append needs appendToDocument. In a bucket without the setting
+// "yjs", it refuses the provider, whose edits would be dropped as duplicates, and whose departure
+// would close the document.
+func (a *appender) targetsDocument(r *http.Request, c *stream.Command) (bool, error) {
+	if !mayTargetDocument(r, c) {
+		return false, nil
+	}
+	yjs, err := a.settings.HasDocuments(r.Context(), c.Name)
+	if err == nil && !yjs && isFromProvider(c) {
+		err = errNeedsYjs
+	}
+	return yjs, err
+}
+
 // mayTargetDocument reports whether an append needs appendToDocument if its bucket has the setting
 // "yjs".
 func mayTargetDocument(r *http.Request, c *stream.Command) bool {
@@ -86,6 +107,23 @@ func mayTargetDocument(r *http.Request, c *stream.Command) bool {
 	contentType := r.Header.Get("Content-Type")
 	// A close without data needs no Content-Type.
 	return contentType == "" || namespace.IsDocument(contentType)
+}
+
+// isFromProvider reports whether an append is the provider's, in a bucket that may hold any data.
+// The provider's requests before its first write look like those of other clients.
+//
+// Other producers may have an id of the same form, so the number must also fit into 32 bits, and
+// the data must be whole updates. A close is the provider's only as the producer's first write.
+// Later ones follow a refused append, and so fail for their sequence number.
+func isFromProvider(c *stream.Command) bool {
+	id := c.Producer.ID
+	if _, err := strconv.ParseUint(id[strings.LastIndexByte(id, '-')+1:], 10, 32); err != nil || !isProviderID(c.Name, id) {
+		return false
+	}
+	if len(c.Data) == 0 {
+		return c.Producer.Seq == 0
+	}
+	return !configured.IsUnframed(c.Data)
 }
 
 // isProviderID reports whether a producer id has the Yjs provider's form "{document}-{number}",

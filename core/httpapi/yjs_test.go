@@ -197,3 +197,35 @@ func TestADocumentBeginsWithASnapshotThatPrecedesAllUpdates(t *testing.T) {
 		t.Errorf("by SSE: %q", got)
 	}
 }
+
+func TestTheProviderIsRefusedWithoutTheSetting(t *testing.T) {
+	s, settings := serveWith(t, namespace.Settings{}, nil)
+	for path, id := range map[string]string{"docs/notes/1": "notes/1-7", "rewritten/a": "a-4294967295"} {
+		s.create(path, binaryType, "")
+		for _, r := range []reply{s.produce(path, id, 0, "\x01a"), s.produce(path, id, 0, "", hStreamClosed, "true")} {
+			if r.status != http.StatusUnprocessableEntity || !strings.Contains(r.body, "yjs=true") {
+				t.Errorf("%s: %d %s", path, r.status, r.body)
+			}
+		}
+		// The provider closes its producer after an error.
+		s.expect(s.produce(path, id, 1, "", hStreamClosed, "true"), http.StatusConflict)
+		if r := s.do("GET", path, ""); r.body != "" || r.header.Get(hStreamClosed) != "" {
+			t.Errorf("%s has changed: %+v", path, r)
+		}
+	}
+	settings.Store(&namespace.Settings{Yjs: true})
+	s.expect(s.produce("docs/notes/1", "notes/1-7", 0, "\x01a"), http.StatusOK)
+}
+
+func TestProducersThatResembleTheProviderAreServed(t *testing.T) {
+	s := serve(t, nil)
+	for _, c := range []struct{ path, id, data string }{
+		{"worker", "worker-12345", "no updates"},
+		{"log", "log-1767225600000", "\x01a"},
+		{"yjs/service/docs/a/.updates", "a-12345", "\x01a"}, // as YjsServer forwards it
+	} {
+		s.create(c.path, binaryType, "")
+		s.expect(s.produce(c.path, c.id, 0, c.data), http.StatusOK)
+		s.expect(s.produce(c.path, c.id, 1, "", hStreamClosed, "true"), http.StatusNoContent, hStreamClosed, "true")
+	}
+}

@@ -23,6 +23,7 @@ import (
 	"ursula/core/httpapi"
 	"ursula/core/httpapi/access"
 	"ursula/core/httpapi/problem"
+	"ursula/core/store/configured"
 	"ursula/core/stream"
 	"ursula/core/subscription"
 	"ursula/core/subscription/keys"
@@ -59,6 +60,8 @@ type Options struct {
 	// Access checks the client's permissions for the streams that a request's body names. The
 	// permission to call the subscription API at all is checked earlier, by httpapi.Handler.
 	Access access.Policy
+
+	Settings configured.Settings // bucket settings; default: none
 
 	// PublicURL is the server's origin for clients, such as "https://streams.example".
 	// Default: the local address of the request's connection.
@@ -117,6 +120,9 @@ func New(subscriptions Subscriptions, options Options) http.Handler {
 func newRouter(subscriptions Subscriptions, options Options, table []route) http.Handler {
 	if options.Log == nil {
 		options.Log = slog.New(slog.DiscardHandler)
+	}
+	if options.Settings == nil {
+		options.Settings = configured.NoSettings{}
 	}
 	h := &handler{subscriptions, options}
 	mux := http.NewServeMux()
@@ -238,6 +244,7 @@ var (
 var errorTable = problem.Access(
 	problem.On(errTooMany, http.StatusRequestEntityTooLarge, "too-many-streams"),
 	problem.On(errBody, http.StatusBadRequest, "invalid-request"),
+	problem.On(errNeedsOffsets, http.StatusUnprocessableEntity, "setting-required"),
 	problem.On(errBearer, http.StatusUnauthorized, "token-invalid"),
 	problem.On(errMethod, http.StatusMethodNotAllowed, "method-not-allowed"),
 	problem.On(errPath, http.StatusNotFound, "not-found"),

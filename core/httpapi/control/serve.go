@@ -10,6 +10,9 @@ import (
 
 func (h *handler) create(w http.ResponseWriter, r *http.Request) error {
 	config, scope, err := h.authorizeCreate(r)
+	if err == nil {
+		err = h.checkAgents(r, config)
+	}
 	if err != nil {
 		return err
 	}

@@ -60,7 +60,7 @@ func (w *Writes) HasDocuments(ctx context.Context, name stream.Name) (bool, erro
 // data of c, an append or a create.
 func (w *Writes) CheckUpdates(ctx context.Context, c *stream.Command, appends ...[]byte) error {
 	if settings, cached := w.Settings.Cached(c.Name.Bucket()); cached && !bool(settings.Yjs) || !namespace.IsDocument(c.ContentType) ||
-		!slices.ContainsFunc(appends, isUnframed) || mayBeUnframed(c, appends[0]) {
+		!slices.ContainsFunc(appends, IsUnframed) || mayBeUnframed(c, appends[0]) {
 		return nil
 	}
 	if yjs, err := w.HasDocuments(ctx, c.Name); !yjs {
@@ -125,8 +125,8 @@ func checkConditions(c *stream.Command, info *stream.Info) error {
 	return c.If.Check(info.Version().Tag())
 }
 
-// isUnframed reports whether data is anything but a sequence of lib0 frames. No update is empty.
-func isUnframed(data []byte) bool {
+// IsUnframed reports whether data is anything but a sequence of lib0 frames. No update is empty.
+func IsUnframed(data []byte) bool {
 	for len(data) > 0 {
 		size, n := binary.Uvarint(data)
 		if n <= 0 || size == 0 || size > uint64(len(data)-n) {
