@@ -10,6 +10,7 @@ import (
 	"unicode/utf8"
 
 	"ursula/core/base/buffer"
+	"ursula/core/httpapi/renewal"
 	"ursula/core/httpapi/sse"
 	"ursula/core/store"
 	"ursula/core/stream"
@@ -20,6 +21,7 @@ type sseHandler struct {
 	tracker   *requestTracker
 	reader    store.Reader
 	tails     Tails
+	renewals  *renewal.Keeper
 	conns     *sseConns
 	heartbeat time.Duration
 	pages     *pageWriter

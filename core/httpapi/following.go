@@ -16,6 +16,7 @@ import (
 	"ursula/core/feed"
 	"ursula/core/httpapi/access"
 	"ursula/core/httpapi/follow"
+	"ursula/core/httpapi/renewal"
 	"ursula/core/store"
 	"ursula/core/stream"
 )
@@ -35,13 +36,14 @@ const (
 	pageRetry = 100 * time.Millisecond
 )
 
-func newFollowServer(o *Options) *follow.Server {
+func newFollowServer(o *Options, renewals *renewal.Keeper) *follow.Server {
 	return follow.New(follow.Options{
 		Feed:      o.Changes,
 		Reader:    o.Reader,
 		Present:   o.Present,
 		Lister:    o.Buckets,
 		Awareness: o.Awareness,
+		Renewals:  renewals,
 		Heartbeat: o.Heartbeat,
 		Queued:    o.Queued,
 		ReadBytes: o.Answers / 4,

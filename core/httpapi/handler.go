@@ -10,6 +10,7 @@ import (
 	"ursula/core/base/fair"
 	"ursula/core/base/quota"
 	"ursula/core/httpapi/access"
+	"ursula/core/httpapi/renewal"
 	"ursula/core/store"
 	"ursula/core/store/configured"
 	"ursula/core/stream"
@@ -71,6 +72,7 @@ func New(opts Options) *Handler {
 		locator   = &locator{present: o.Present, records: o.Records}
 		advisor   = &resumeAdvisor{present: o.Present, public: public}
 		conns     = newSSEConns(&o)
+		renewals  = renewal.New(o.Reader, max(o.LongPoll, o.Rotate))
 		lists     = listings{building: quota.NewQueue(o.Answers), responses: responses}
 	)
 	requests.lowMemory, responses.lowMemory, responses.waiting = o.Short, o.Short, quota.NewCounter(o.Waiting)
@@ -100,6 +102,7 @@ func New(opts Options) *Handler {
 			reader:   o.Reader,
 			tails:    o.Tails,
 			isTail:   o.IsTail,
+			renewals: renewals,
 			timeout:  o.LongPoll,
 			tracker:  tracker,
 			pages:    pages,
@@ -110,6 +113,7 @@ func New(opts Options) *Handler {
 			tracker:   tracker,
 			reader:    o.Reader,
 			tails:     o.Tails,
+			renewals:  renewals,
 			conns:     conns,
 			heartbeat: o.Heartbeat,
 			pages:     pages,
@@ -147,7 +151,7 @@ func New(opts Options) *Handler {
 	h.lists = &streamLister{auth: auth, buckets: o.Buckets, present: o.Present, lists: lists}
 	h.follows = &followHandler{
 		auth:       auth,
-		server:     newFollowServer(&o),
+		server:     newFollowServer(&o, renewals),
 		buckets:    o.Buckets,
 		events:     eventResponder{tracker, conns},
 		bodies:     bodies,

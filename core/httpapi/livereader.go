@@ -9,6 +9,7 @@ import (
 
 	"ursula/core/feed"
 	"ursula/core/httpapi/access"
+	"ursula/core/httpapi/renewal"
 	"ursula/core/httpapi/sse"
 	"ursula/core/store"
 	"ursula/core/stream"
@@ -45,7 +46,8 @@ type liveReader struct {
 	name     stream.Name
 	pages    *store.CatchUp // closed while the reader is at the tail
 	grant    access.Grant
-	mem      reservation // memory of the data being sent
+	hold     *renewal.Hold // may be nil
+	mem      reservation   // memory of the data being sent
 	timer    *time.Timer
 	rotate   time.Time
 
@@ -58,6 +60,7 @@ type liveReader struct {
 // ends. Call startTimer first.
 func (r *liveReader) start(w wire, page *store.Page) {
 	r.wire, r.stopCtxWatch = w, context.AfterFunc(r.liveCtx, r.onTimer)
+	r.hold = r.h.renewals.Hold(r.name, &r.enc.info)
 	if r.grant.Watch != nil {
 		r.unwatch = r.grant.Watch(true, r.revoke)
 	}
@@ -111,6 +114,7 @@ func (r *liveReader) close() {
 	defer r.grant.End()
 	defer r.watch.Close()
 	defer r.wire.end()
+	r.hold.Release()
 	r.pages.Close()
 	r.zip.finish()
 	if r.unwatch != nil {

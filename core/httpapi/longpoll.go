@@ -8,6 +8,7 @@ import (
 
 	"ursula/core/feed"
 	"ursula/core/httpapi/conns"
+	"ursula/core/httpapi/renewal"
 	"ursula/core/store"
 	"ursula/core/stream"
 )
@@ -28,6 +29,7 @@ type longPoller struct {
 	reader   store.Reader
 	tails    Tails
 	isTail   func(stream.Name, stream.Offset) bool // Options.IsTail
+	renewals *renewal.Keeper
 	timeout  time.Duration
 	tracker  *requestTracker
 	pages    *pageWriter
@@ -96,7 +98,9 @@ func (h *longPoller) poll(ctx context.Context, watch *feed.Watch, end pollEnd, n
 		if err != nil || last || page.Len() > 0 || page.Closed() {
 			return page, err
 		}
+		hold := h.renewals.Hold(name, &page.Info)
 		stale, err := h.await(ctx, watch, page, read.Max, end)
+		hold.Release()
 		if !stale || err != nil {
 			return page, err
 		}

@@ -3,6 +3,7 @@ package follow
 import (
 	"unicode/utf8"
 
+	"ursula/core/httpapi/renewal"
 	"ursula/core/httpapi/sse"
 	"ursula/core/store"
 	"ursula/core/stream"
@@ -46,6 +47,7 @@ type cursor struct {
 
 	interrupted bool           // the catch-up ends with the current read
 	pages       *store.CatchUp // nil unless the stream waits for the next turn of a catch-up
+	hold        *renewal.Hold  // keeps a sliding TTL from ending; may be nil
 }
 
 // request returns the store request that reads up to turnBytes bytes from the position in s.

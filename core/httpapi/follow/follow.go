@@ -31,6 +31,7 @@ import (
 	"ursula/core/base/fair"
 	"ursula/core/base/quota"
 	"ursula/core/feed"
+	"ursula/core/httpapi/renewal"
 	"ursula/core/store"
 	"ursula/core/stream"
 )
@@ -61,6 +62,7 @@ type Options struct {
 	Present   store.Reader // looks up a stream's current state, linearizably
 	Lister    Lister
 	Awareness *awareness.Hub
+	Renewals  *renewal.Keeper
 	Explain   func(stream.Name, error) Problem
 
 	Heartbeat time.Duration // longest silence on a connection

@@ -140,6 +140,7 @@ func (l *List) Run(ctx context.Context, refusalsSent func()) {
 	defer func() {
 		for _, c := range stillOpen(l.cursors) {
 			l.changes.Remove(feed.Stream(c.Name))
+			c.hold.Release()
 		}
 		l.inbox.clear()
 	}()
@@ -379,6 +380,9 @@ func (l *List) takeResult(r *result) {
 	notify := c.id == 0 || c.lagging && r.page.UpToDate()
 	c.delayed, c.lagging = false, !r.page.UpToDate()
 	l.markTried(c)
+	if c.hold == nil {
+		c.hold = l.server.options.Renewals.Hold(c.Name, &r.page.Info)
+	}
 	p := c.takePage(r.page, r.data)
 	if r.inPieces {
 		p.pieces = r.page
@@ -456,6 +460,7 @@ func (l *List) markTried(c *cursor) {
 
 func (l *List) drop(c *cursor) {
 	c.phase = done
+	c.hold.Release()
 	l.reads.endCatchUp(c)
 	l.open = Size{l.open.Streams - 1, l.open.NameBytes - len(c.Name)}
 	l.changes.Remove(feed.Stream(c.Name))

@@ -32,7 +32,6 @@ const destroyed = (): Error => new DOMException("the provider was destroyed", "A
  *   link that keeps breaking must carry the snapshot, and each update, in one piece.
  * - An update may be stored twice, for example when several clients upload what a restore lost. That does not change
  *   the document.
- * - An open but idle document renews its stream's TTL only when its live read reconnects, about once a minute.
  * - A rollback of the server's data directory, unlike a restore, can go unnoticed. To detect one, the provider checks
  *   at each reconnect that the last messages it has read, up to 256 bytes, are still in the stream. `synced` stays set
  *   during the check. The check passes wrongly if the stream has the same bytes there again, or if the provider has
