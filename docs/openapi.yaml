@@ -656,7 +656,7 @@ paths:
                   type: object
                   required: [url]
                   properties:
-                    url: { type: string, format: uri }
+                    url: { type: string, format: uri, description: Each request percent-encodes its spaces and non-ASCII characters. }
                 wake_stream:
                   description: Path of the stream that gets the wakes, for `pull-wake`.
                   type: string

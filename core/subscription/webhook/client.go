@@ -25,6 +25,9 @@ import (
 	"sync/atomic"
 	"syscall"
 	"time"
+	"unicode/utf8"
+
+	"ursula/core/base/textfile"
 )
 
 // Bounds of one delivery.
@@ -121,6 +124,7 @@ func (c *Client) Send(ctx context.Context, r Request) (Reply, error) {
 	if err != nil {
 		return Reply{}, fmt.Errorf("webhook: %w", err)
 	}
+	request.URL.RawPath, request.URL.RawQuery = escapeText(request.URL.RawPath), escapeText(request.URL.RawQuery)
 	request.Header.Set("Content-Type", "application/json")
 	request.Header.Set("Webhook-Signature", r.Signature)
 	request.Header.Set("User-Agent", "ursula-webhook")
@@ -140,10 +144,25 @@ func (c *Client) Send(ctx context.Context, r Request) (Reply, error) {
 		return Reply{}, fmt.Errorf("webhook: answer: %w", err)
 	}
 	var reply Reply
-	if json.Unmarshal(body, &reply) != nil {
+	if json.Unmarshal(bytes.TrimPrefix(body, []byte(textfile.BOM)), &reply) != nil {
 		return Reply{}, nil
 	}
 	return reply, nil
+}
+
+// escapeText percent-encodes the spaces and non-ASCII bytes in a part of a URL, and keeps its
+// escapes, as a browser does. net/http would send them raw in a query, and decode the other escapes
+// of such a path.
+func escapeText(part string) string {
+	var escaped []byte
+	for _, c := range []byte(part) {
+		if c == ' ' || c >= utf8.RuneSelf {
+			escaped = fmt.Appendf(escaped, "%%%02X", c)
+		} else {
+			escaped = append(escaped, c)
+		}
+	}
+	return string(escaped)
 }
 
 // withoutTarget leaves only the origin of the URL in an error of net/http. Errors are logged and

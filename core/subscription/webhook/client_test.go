@@ -43,6 +43,7 @@ func TestSend(t *testing.T) {
 		err    bool
 	}{
 		"done":           {200, `{"done":true}`, true, false},
+		"with a BOM":     {200, "\uFEFF" + `{"done":true}`, true, false},
 		"not done":       {200, `{"done":false}`, false, false},
 		"empty":          {204, ``, false, false},
 		"not JSON":       {200, `ok`, false, false},
@@ -155,6 +156,26 @@ func TestErrorsNameTheStepThatFailed(t *testing.T) {
 	for target, want := range map[string]error{"https://unknown.example/": ErrUnresolved, "http://127.0.0.1/": ErrUnreachable} {
 		if _, err := NewClient(Policy{AllowLoopback: true}, &names{}, dial).Send(t.Context(), Request{URL: target}); !errors.Is(err, want) {
 			t.Errorf("%s: error %v, want %v", target, err, want)
+		}
+	}
+}
+
+func TestTextInAURLIsEncoded(t *testing.T) {
+	targets := make(chan string, 1)
+	server := httptest.NewServer(http.HandlerFunc(func(_ http.ResponseWriter, r *http.Request) { targets <- r.RequestURI }))
+	defer server.Close()
+	client := NewClient(Policy{AllowLoopback: true}, nil, nil)
+	defer client.Close()
+	for typed, want := range map[string]string{
+		"/?team=Sales North&city=Köln": "/?team=Sales%20North&city=K%C3%B6ln",
+		"/?b=%2F+c&a=[1];x":            "/?b=%2F+c&a=[1];x",
+		"/für uns/a%2Fb":               "/f%C3%BCr%20uns/a%2Fb",
+	} {
+		if _, err := client.Send(t.Context(), Request{URL: server.URL + typed}); err != nil {
+			t.Fatalf("%s: %v", typed, err)
+		}
+		if got := <-targets; got != want {
+			t.Errorf("%s is sent as %s, want %s", typed, got, want)
 		}
 	}
 }
