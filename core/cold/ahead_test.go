@@ -36,7 +36,9 @@ func TestRangesAreReadAheadInBothVersions(t *testing.T) {
 					t.Fatal(err)
 				}
 				if compress {
-					o.Compress()
+					if err := o.Compress(); err != nil {
+						t.Fatal(err)
+					}
 					if o.Size > int64(len(data))*3/4 {
 						t.Fatalf("the object has %d bytes", o.Size)
 					}

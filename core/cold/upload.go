@@ -28,6 +28,7 @@ type uploader struct {
 	maxBytes    func(group uint32) int // see Options.CompactedBytes
 	memory      *semaphore.Weighted    // see share
 	count       *FlushStats
+	log         *slog.Logger
 	puts        storeBackoff
 	stored      int // number of successful uploads
 }
@@ -35,7 +36,7 @@ type uploader struct {
 func newUploader(o *Options, c *atomic.Pointer[claim], count *FlushStats) *uploader {
 	u := &uploader{
 		store: o.Store, objectBytes: o.ObjectBytes, compress: o.Compress, maxBytes: o.CompactedBytes, count: count, puts: storeBackoff{log: o.Logger},
-		memory: semaphore.NewWeighted(allShares),
+		memory: semaphore.NewWeighted(allShares), log: o.Logger,
 	}
 	if o.Manifest != nil {
 		u.claim = c
@@ -209,7 +210,9 @@ func (u *uploader) pack(ctx context.Context, id coldobject.ID, ranges []coldobje
 		return nil, stream.Flush{}, err
 	}
 	if u.compress != nil && u.compress(id.Group) {
-		s.Compress()
+		if err := s.Compress(); err != nil {
+			u.log.Error("the encoder's output is wrong, so this object is stored uncompressed; please report this", "key", id.Key(), "err", err)
+		}
 	}
 	command := stream.Flush{Object: id.Object, Size: s.Size, Ranges: make([]stream.FlushedRange, 0, len(ranges))}
 	for i, r := range ranges {

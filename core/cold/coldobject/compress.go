@@ -2,6 +2,8 @@ package coldobject
 
 import (
 	"bytes"
+	"errors"
+	"fmt"
 
 	"github.com/klauspost/compress/zstd"
 )
@@ -10,29 +12,45 @@ import (
 // than an eighth of the size, it leaves the object unchanged. The values in o.Offsets stay valid,
 // because they refer to the uncompressed payload. Blocks that do not compress are not copied: they
 // still point to the bytes that were passed to Build.
-func (o *Object) Compress() {
+//
+// Checksums cover only the compressed bytes, so they would not reveal a fault of the encoder.
+// Compress therefore decodes each frame as a reader does, and compares the result with the input.
+// If they differ, it returns an error, and leaves the object unchanged and fit for use.
+func (o *Object) Compress() error {
+	return o.compress(func() encoder { return newEncoder() })
+}
+
+func (o *Object) compress(newEncoder func() encoder) error {
 	if o.footer.version != versionPlain {
-		return
+		return nil
 	}
-	c := compressor{id: o.ID}
+	c := compressor{id: o.ID, newEncoder: newEncoder}
 	parts, lengths := [][]byte{nil}, make([]int, len(o.blocks)) // parts[0] is for the block table
 	for i, block := range o.blocks {
 		o.job.Yield()
-		if packed := c.block(uint64(i), block[1:]); packed != nil {
+		packed, err := c.block(uint64(i), block[1:])
+		if err != nil {
+			return fmt.Errorf("compress block %d: %w", i, err)
+		}
+		if packed != nil {
 			block = [][]byte{packed}
 		}
 		parts, lengths[i] = append(parts, block...), sizeOf(block)-headerSize
 	}
 	if c.encoder == nil { // no block looked compressible
-		return
+		return nil
 	}
 	parts[0] = encodeTable(o.ID, o.footer.data, lengths)
 	f, index := o.footer, c.encoder.EncodeAll(o.index, nil)
+	if err := c.check(index, o.index); err != nil {
+		return fmt.Errorf("compress the index: %w", err)
+	}
 	f.version, f.index, f.indexSum = versionZstd, len(index), checksum(index)
 	parts = append(parts, index, f.encode())
 	if size := sizeOf(parts); saves(size, int(o.Size)) && len(index) <= MaxIndex {
 		*o = Object{ID: o.ID, Parts: parts, Size: int64(size), Offsets: o.Offsets, footer: f}
 	}
+	return nil
 }
 
 // saves reports whether the compressed size is at least an eighth smaller than the plain size. A
@@ -50,18 +68,26 @@ func sizeOf(parts [][]byte) (n int) {
 // idle node keeps no encoder in memory. That is cheap: creating a compressor takes less time than
 // compressing one block.
 type compressor struct {
-	id      ID
-	encoder *zstd.Encoder // nil until a block looks compressible
-	in, out []byte
+	id         ID
+	newEncoder func() encoder
+	encoder    encoder  // nil until a block looks compressible
+	decoder    *decoder // created with the encoder
+	in, out    []byte
+	decoded    []byte
+}
+
+// encoder appends the zstd frame of src to dst.
+type encoder interface {
+	EncodeAll(src, dst []byte) []byte
 }
 
 // block returns a compressed block with its header, or nil if the payload should stay uncompressed.
-func (c *compressor) block(number uint64, payload [][]byte) []byte {
+func (c *compressor) block(number uint64, payload [][]byte) ([]byte, error) {
 	if !looksCompressible(payload) {
-		return nil
+		return nil, nil
 	}
 	if c.encoder == nil {
-		c.encoder, c.out = newEncoder(), make([]byte, headerSize)
+		c.encoder, c.decoder, c.out = c.newEncoder(), newDecoder(), make([]byte, headerSize)
 	}
 	in := payload[0]
 	if len(payload) > 1 {
@@ -74,10 +100,22 @@ func (c *compressor) block(number uint64, payload [][]byte) []byte {
 	c.out = c.encoder.EncodeAll(in, c.out[:headerSize])
 	frame := c.out[headerSize:]
 	if !saves(len(frame), len(in)) {
-		return nil
+		return nil, nil
+	}
+	if err := c.check(frame, in); err != nil {
+		return nil, err
 	}
 	sealBlock(c.out, c.id, number, versionZstd, len(frame), checksum(frame))
-	return bytes.Clone(c.out)
+	return bytes.Clone(c.out), nil
+}
+
+// check returns an error unless a frame decodes to the original bytes.
+func (c *compressor) check(frame, original []byte) (err error) {
+	c.decoded, err = c.decoder.decode(frame, len(original), c.decoded)
+	if err == nil && !bytes.Equal(c.decoded, original) {
+		return errors.New("the frame decodes to other bytes")
+	}
+	return err
 }
 
 // newEncoder returns a zstd encoder that starts no goroutines. It leaves out zstd's own checksum,

@@ -45,7 +45,9 @@ func benchmarkObject(b *testing.B, ranges []coldobject.Range) {
 					b.Fatal(err)
 				}
 				if name == "Build" {
-					s.Compress()
+					if err := s.Compress(); err != nil {
+						b.Fatal(err)
+					}
 				}
 			}
 			b.ReportMetric(100*float64(s.Size)/float64(dataOf(ranges)), "%stored")

@@ -36,7 +36,7 @@ func TestIncompressibleDataStaysAsItIs(t *testing.T) {
 		}
 	}
 	s, _ := build(t, id, []coldobject.Range{text("v1/a", 1, 0, noise(1, 10*block))})
-	if allocs := testing.AllocsPerRun(5, s.Compress); allocs > 10 {
+	if allocs := testing.AllocsPerRun(5, func() { _ = s.Compress() }); allocs > 10 {
 		t.Errorf("%v allocations: random data has reached an encoder", allocs)
 	}
 }

@@ -38,7 +38,9 @@ func build(t tester, id coldobject.ID, ranges []coldobject.Range) (*coldobject.O
 func compress(t tester, id coldobject.ID, ranges []coldobject.Range) (*coldobject.Object, memory) {
 	t.Helper()
 	s, _ := build(t, id, ranges)
-	s.Compress()
+	if err := s.Compress(); err != nil {
+		t.Fatal(err)
+	}
 	return s, bytes.Join(s.Parts, nil)
 }
 

@@ -44,7 +44,9 @@ func build(t *testing.T, number uint64, compress bool) object {
 		t.Fatal(err)
 	}
 	if compress {
-		built.Compress()
+		if err := built.Compress(); err != nil {
+			t.Fatal(err)
+		}
 	}
 	return object{id, id.Key(), data, bytes.Join(built.Parts, nil)}
 }

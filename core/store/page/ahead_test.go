@@ -105,7 +105,9 @@ func (d *distant) write(name stream.Name, objects int, size, others uint64) {
 			d.t.Fatal(err)
 		}
 		if d.compress {
-			o.Compress()
+			if err := o.Compress(); err != nil {
+				d.t.Fatal(err)
+			}
 		}
 		d.stored.objects[id.Key()] = o.Parts
 		d.spans[name] = append(d.spans[name], stream.Span{From: from, To: from + size, Cold: &stream.Cold{Group: 1, Object: id.Object, Offset: others}})
