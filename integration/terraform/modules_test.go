@@ -54,6 +54,15 @@ func TestValidate(t *testing.T) {
 	}
 }
 
+func TestTheExamplesRequireAChoiceOfVersionsAndBackups(t *testing.T) {
+	t.Parallel()
+	for _, example := range []string{"examples/production", "examples/single-node"} {
+		w := open(t, example, unreachable)
+		write(t, filepath.Join(w.dir, "terraform.tfvars"), "domain = \"streams.example.com\"\n")
+		w.refuses([]string{"-input=false"}, "No value for required variable", "version_days", "backup_interval")
+	}
+}
+
 // TestSingleNode applies the example in an account with too small a quota, and again without a
 // change. Then it deletes everything and begins a second trial.
 func TestSingleNode(t *testing.T) {

@@ -40,7 +40,7 @@ func TestProductionOverTime(t *testing.T) {
 	program := harness.Release(t, from)
 	w := prepare(t, "examples/production", aws.url)
 	w.shell(`cp -r "$1/terraform" "$2"`, released, w.top)
-	write(t, filepath.Join(w.dir, "terraform.tfvars"), "domain = \"streams.example.com\"\nedges = true\nlambda = true\n")
+	write(t, filepath.Join(w.dir, "terraform.tfvars"), "domain = \"streams.example.com\"\nedges = true\nlambda = true\n"+keepUnprotected)
 	w.release("0.9.0", program)
 	w.attachProvider()
 	w.run("init", "-backend=false")

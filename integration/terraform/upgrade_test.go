@@ -12,6 +12,10 @@ import (
 	"ursula/integration/lib/testtier"
 )
 
+// keepUnprotected has the required inputs with the values that change nothing in a deployment that
+// did not set them.
+const keepUnprotected = "version_days = null\nbackup_interval = \"0\"\n"
+
 // TestUpgradeFromRelease deploys the modules of release 0.2, and goes on with today's. The
 // guards must work on that state, before any apply of today's modules.
 func TestUpgradeFromRelease(t *testing.T) {
@@ -21,7 +25,7 @@ func TestUpgradeFromRelease(t *testing.T) {
 	w := prepare(t, "examples/production", aws.url)
 	w.shell(`git -C "$1" archive "$3" terraform | tar -x -C "$2"`, source(t), w.top, harness.Commit("0.2"))
 	write(t, filepath.Join(w.dir, "policy.toml"), "[[public]]\nstreams = ['news/']\n")
-	write(t, filepath.Join(w.dir, "terraform.tfvars"), "domain = \"streams.example.com\"\nedges = true\nlambda = true\npolicy = \"policy.toml\"\n")
+	write(t, filepath.Join(w.dir, "terraform.tfvars"), "domain = \"streams.example.com\"\nedges = true\nlambda = true\npolicy = \"policy.toml\"\n"+keepUnprotected)
 	w.attachProvider()
 	w.run("init", "-backend=false")
 	w.apply()

@@ -29,15 +29,14 @@ variable "compress_sse" {
 }
 
 variable "version_days" {
-  description = "Days for which S3 keeps deleted and overwritten objects, for restore --as-of. 0 turns that off again. Default: versioning is left as it is."
+  description = "Days for which S3 keeps deleted and overwritten objects, for restore --as-of, such as 2. 0 turns that off, and null leaves the bucket's versioning as it is. Set it in terraform.tfvars."
   type        = number
-  default     = null
 }
 
 variable "backup_interval" {
-  description = "Time between scheduled backups, such as 24h (docs/operate/daily-backups.md). Default, or 0: no scheduled backups."
+  description = "Time between scheduled backups, such as 24h (docs/operate/daily-backups.md). 0 turns them off. Set it in terraform.tfvars."
   type        = string
-  default     = null
+  nullable    = false
 }
 
 variable "backup_keep" {
