@@ -114,6 +114,9 @@ func prepare(ctx context.Context, from objstore.Conditional, o Options, s *scrat
 	if err := p.load(ctx, origins); err != nil {
 		return nil, err
 	}
+	if err := p.findPrivate(ctx, origins.discardsStore); err != nil {
+		return nil, err
+	}
 	if err := p.identify(origins); err != nil {
 		return nil, err
 	}

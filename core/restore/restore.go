@@ -15,6 +15,7 @@
 //   - State in the store that the new cluster does not continue is kept as a named backup.
 //   - A directory with the traces of a member is not taken over.
 //   - Offsets of lost bytes are never issued again.
+//   - A bucket is public only if it is so in the newest state that can be read.
 //   - A loss is proven: an object is missing that the current root needs, or its complete bytes
 //     fail a check. Any other error ends the call.
 //
@@ -48,6 +49,9 @@ type Options struct {
 	To objstore.Conditional
 	// Backup names the backup to restore. "": the newest state.
 	Backup string
+	// Later is a store that may have a later state of the cluster, such as the present of a store
+	// that is read as of an earlier time. Only its bucket settings are read. Optional.
+	Later objstore.Conditional
 	// Survivors are data directories of the old cluster.
 	Survivors []Survivor
 	// Prefer chooses among diverged histories: the Dir of a survivor, or TheStore.
@@ -286,6 +290,9 @@ func (p *Plan) fill(ctx context.Context, seed *datadir.Seed) error {
 		progress.pass(uint32(g), m.Streams())
 	})
 	if err := restoreBuckets(p.groups, now); err != nil {
+		return err
+	}
+	if err := p.keepPrivate(now); err != nil {
 		return err
 	}
 	if err := restoreMetadata(p.groups, p.store.slots, p.store.notes, p.Store, now); err != nil {

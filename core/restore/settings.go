@@ -7,12 +7,15 @@ import (
 	"ursula/core/stream"
 )
 
-// Settings lists the restored buckets whose settings do harm if they are outdated. Nothing in the
-// store or on a disk proves that they are not.
+// Settings lists the restored buckets whose settings do harm if they are outdated. The old cluster
+// may have changed them after everything that the store or a disk knows.
 type Settings struct {
 	AsOf     time.Time // the last change of group 0, which has the settings
 	Public   []string  // buckets that can be read without a credential
 	Deleting []string  // buckets that expire, trim or fold their streams
+	// KeptPrivate lists the buckets that are restored without public_read, because they are private
+	// or deleted in a later state.
+	KeptPrivate []string
 }
 
 // settingsOf reports the settings in the state of group 0.

@@ -269,20 +269,16 @@ const identityKey = "identity.json"
 // checkpoint of group 0, and reports whether it is there.
 func (s *source) identifyByState(ctx context.Context) (found bool, err error) {
 	root, err := manifest.ReadRoot(ctx, s.backend, 0)
-	var metadata []byte
+	var state *stream.Machine
 	if err == nil {
-		metadata, err = cold.ReadMetadata(ctx, s.backend, root)
+		state, err = metadataOf(ctx, s.backend, root)
 	}
 	if manifest.IsLost(err) {
 		return false, nil
 	} else if err != nil {
 		return false, err
 	}
-	state, err := stream.NewRebuild(nil, root.State, metadata)
-	if err != nil {
-		return false, err
-	}
-	id, ok := fence.IdentityOf(state.Machine(nil))
+	id, ok := fence.IdentityOf(state)
 	found = ok && id.Store == root.Store
 	if found {
 		s.id, s.id.Epoch = id, max(id.Epoch, root.Epoch)

@@ -105,9 +105,10 @@ func source(store coldstore.Description, r agent.Request) []string {
 // Build implements agent.Builder.
 func (b builder) Build(ctx context.Context, s agent.Settings, r agent.Request, own, into string, retiring func(to string) error) (string, error) {
 	store, next := b.cold.describe(s), host.Disk{Node: b.node, Dir: into}
+	var retired string
 	var err error
 	if r.Empty || r.From != "" {
-		if _, err = b.cold.retire(ctx, s, retiring); err != nil {
+		if retired, err = b.cold.retire(ctx, s, retiring); err != nil {
 			err = fmt.Errorf("move the objects in %s aside: %w", s["cold"], err)
 		}
 	}
@@ -118,7 +119,7 @@ func (b builder) Build(ctx context.Context, s agent.Settings, r agent.Request, o
 	case own != "" || len(r.Also) > 0:
 		err = b.recover(ctx, store, r, own, into)
 	default:
-		err = b.restore(ctx, store, r, into)
+		err = b.restore(ctx, store, r, into, retired)
 	}
 	if err != nil {
 		return "", explain(err)
@@ -127,7 +128,8 @@ func (b builder) Build(ctx context.Context, s agent.Settings, r agent.Request, o
 	return d.Disk, err
 }
 
-func (b builder) restore(ctx context.Context, store coldstore.Description, r agent.Request, into string) error {
+// restore runs `ctl restore`. retired is where the cluster's store was moved, or "".
+func (b builder) restore(ctx context.Context, store coldstore.Description, r agent.Request, into, retired string) error {
 	switch {
 	case !store.Shared():
 		return errors.New("there is no data directory to recover and no store in S3; --empty starts again without streams")
@@ -136,7 +138,7 @@ func (b builder) restore(ctx context.Context, store coldstore.Description, r age
 	}
 	args := append(source(store, r), "--data", into)
 	if r.From != "" {
-		args = append(args, "--to", store.URL)
+		args = append(args, "--to", store.URL, "--later", retired)
 	}
 	return b.build(ctx, storecmd.NewRestore(), store, args)
 }

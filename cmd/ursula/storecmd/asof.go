@@ -54,6 +54,7 @@ func (r *restoration) restoreAsOf(cmd *cobra.Command, source coldstore.Descripti
 	if err != nil {
 		return failed(err)
 	}
+	r.later = source.URL
 	err = r.restoreFrom(cmd, &p.store, source, target)
 	switch {
 	case errors.Is(err, restore.ErrNoStore) && !p.view.Oldest(manifest.IdentityKey).IsZero():

@@ -1,6 +1,7 @@
 package storecmd
 
 import (
+	"errors"
 	"fmt"
 	"net/http"
 	"net/http/httptest"
@@ -14,6 +15,7 @@ import (
 
 	"ursula/cmd/ursula/coldstore"
 	"ursula/core/cold/manifest"
+	"ursula/core/store/namespace"
 	"ursula/infra/aws/s3/s3test"
 )
 
@@ -56,12 +58,64 @@ func deletedStore(t *testing.T) (versions []s3test.Version) {
 	return versions
 }
 
-func TestRestoreAsOf(t *testing.T) {
+func setCredentials(t *testing.T) {
 	for name, value := range map[string]string{
 		"AWS_ACCESS_KEY_ID": "a", "AWS_SECRET_ACCESS_KEY": "s", "AWS_PROFILE": "", "AWS_CONFIG_FILE": os.DevNull, "AWS_SHARED_CREDENTIALS_FILE": os.DevNull,
 	} {
 		t.Setenv(name, value)
 	}
+}
+
+func TestAnEarlierTimeOpensNoPrivateBucket(t *testing.T) {
+	setCredentials(t)
+	past := s3test.History{Status: "Enabled", PageSize: 1000}
+	var present []s3test.Version
+	synctest.Test(t, func(t *testing.T) {
+		n, _, d := startWithStore(t)
+		store, err := coldstore.OpenForReading(t.Context(), d)
+		if err != nil {
+			t.Fatal(err)
+		}
+		defer store.Close()
+		saved := func() (versions []s3test.Version) {
+			time.Sleep(time.Minute)
+			synctest.Wait()
+			for object, err := range store.List(t.Context(), "") {
+				content, _, failed := store.Read(t.Context(), object.Key, object.Size)
+				if err := errors.Join(err, failed); err != nil {
+					t.Fatal(err)
+				}
+				versions = append(versions, s3test.Version{Key: "p/" + object.Key, ID: "1", Time: time.Now(), Content: string(content)})
+			}
+			return versions
+		}
+		err = n.Buckets().Create(t.Context(), "invoices", namespace.Settings{PublicRead: true})
+		past.Versions = saved()
+		_, failed := n.Buckets().Configure(t.Context(), "invoices", []byte(`{"public_read":false}`))
+		present = saved()
+		if err := errors.Join(err, failed, n.Close()); err != nil {
+			t.Fatal(err)
+		}
+	})
+	server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		i := slices.IndexFunc(present, func(v s3test.Version) bool { return r.URL.Path == "/bucket/"+v.Key })
+		if i < 0 || r.URL.Query().Has("versionId") {
+			past.ServeHTTP(w, r)
+			return
+		}
+		w.Header().Set("ETag", `"1"`)
+		http.ServeContent(w, r, "", present[i].Time, strings.NewReader(present[i].Content))
+	}))
+	defer server.Close()
+	out, err := run(t, NewRestore(), "--from=s3://bucket/p", "--as-of=2000-01-01T00:01:30Z", "--to=dir:"+t.TempDir(), "--dry-run",
+		"--data", t.TempDir(), "--s3-endpoint", server.URL, "--s3-path-style")
+	if err != nil || !strings.Contains(out, "without public_read: invoices\n") {
+		t.Errorf("%v:\n%s", err, out)
+	}
+}
+
+func TestRestoreAsOf(t *testing.T) {
+	setCredentials(t)
 	versions := deletedStore(t)
 	for _, c := range []struct {
 		name, flag string

@@ -156,6 +156,26 @@ func TestADirectoryNamedStoreCanBePreferred(t *testing.T) {
 	}
 }
 
+func TestAnOlderDirectoryOpensNoPrivateBucket(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		n, dir, _ := startWithStore(t)
+		older := filepath.Join(t.TempDir(), "older")
+		err := n.Buckets().Create(t.Context(), "invoices", namespace.Settings{PublicRead: true})
+		time.Sleep(10 * time.Second)
+		synctest.Wait()
+		err = errors.Join(err, os.CopyFS(older, os.DirFS(dir)))
+		_, failed := n.Buckets().Configure(t.Context(), "invoices", []byte(`{"public_read":false}`))
+		time.Sleep(10 * time.Second)
+		if err := errors.Join(err, failed, n.Close()); err != nil {
+			t.Fatal(err)
+		}
+		out, err := run(t, NewRecover(), "--data", older, "--prefer", older, "--dry-run")
+		if err != nil || !strings.Contains(out, "without public_read: invoices\n") || strings.Contains(out, "anybody") {
+			t.Errorf("%v:\n%s", err, out)
+		}
+	})
+}
+
 func TestBothCommandsNameTheBucketsToCheck(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		n, dir, store := startWithStore(t)

@@ -75,6 +75,9 @@ func printKept(w io.Writer, r *restore.Report, source coldstore.Description) {
 
 // printSettings names the buckets whose settings the operator should check.
 func printSettings(w io.Writer, s restore.Settings) {
+	if len(s.KeptPrivate) > 0 {
+		fmt.Fprintln(w, "private: these buckets were made private or deleted later, so they are restored without public_read:", strings.Join(s.KeptPrivate, ", "))
+	}
 	if len(s.Public)+len(s.Deleting) == 0 {
 		return
 	}

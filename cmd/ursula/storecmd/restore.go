@@ -72,6 +72,8 @@ the new cluster continues in another store, and the old store is not changed.
 With --as-of, each group goes back to its last checkpoint before that time, even if the objects have been deleted since.
 This needs an S3 bucket with versioning, and --to.
 
+A bucket that the store knows to have been made private or deleted later is restored without public_read.
+
 Groups are saved at different moments, so a fork may be newer than the saved state of its source. Such a fork is listed as
 skipped, which is not an error. A backup has every fork that was acknowledged before the backup was requested.`,
 		Example: `  ursula ctl restore --from s3://my-bucket/ursula --data /var/lib/ursula
@@ -93,6 +95,8 @@ skipped, which is not an error. A backup has every fork that was acknowledged be
 	cmd.Flags().StringVar(&asOf, "as-of", "", "read a versioned S3 bucket as it was at this `time`, such as 2026-12-22T16:11:22Z")
 	cmd.Flags().StringVar(&r.dir, "data", r.dir, "data `directory` of the new node; it must not exist, or be empty")
 	cmd.Flags().StringVar(&r.nodeID, "node-id", r.nodeID, "`id` of the new node in its cluster")
+	cmd.Flags().StringVar(&r.later, "later", "", "`store` with a later state, whose private buckets stay private; for ursula agent recover")
+	cmd.Flags().Lookup("later").Hidden = true
 	r.addFlags(cmd)
 	return cmd
 }
@@ -101,6 +105,7 @@ skipped, which is not an error. A backup has every fork that was acknowledged be
 type restoration struct {
 	Machine
 	from, to    string
+	later       string // see restore.Options.Later
 	dir, nodeID string // the new node's data directory and id
 	dryRun      bool
 	noNextStep  bool
@@ -169,6 +174,14 @@ func (r *restoration) restoreFrom(cmd *cobra.Command, from coldstore.Store, sour
 		}
 		defer store.Close()
 		r.options.To = store
+	}
+	if r.later != "" {
+		later, err := r.OpenForReading(cmd.Context(), coldstore.Description{URL: r.later, S3: source.S3})
+		if err != nil {
+			return err
+		}
+		defer later.Close()
+		r.options.Later = later
 	}
 	r.options.Node = r.newNode(target, store)
 	r.options.Waiting = func(most time.Duration) {

@@ -317,6 +317,12 @@ func Restored(name string, created, now int64) stream.MetadataSet {
 	return Bucket{Name: name, Epoch: uint64(now), Created: created}.entry()
 }
 
+// Private returns the metadata entry of a bucket with public_read turned off.
+func Private(b Bucket) stream.MetadataSet {
+	b.Settings.PublicRead = false
+	return b.entry()
+}
+
 // InState returns the buckets that have a readable entry in a state of group 0, in order.
 func InState(m *stream.Machine) (all []Bucket) {
 	m.EachMetadata(keyPrefix, func(key string, value []byte, version uint64) bool {

@@ -1,0 +1,133 @@
+package restore
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+
+	"ursula/core/cold"
+	"ursula/core/cold/manifest"
+	"ursula/core/objstore"
+	"ursula/core/store/namespace"
+	"ursula/core/stream"
+)
+
+// findPrivate moves the buckets that a later state does not have as public from Settings.Public to
+// Settings.KeptPrivate. That includes deleted buckets, which may have become private first.
+// replacesRoots means that the store's current roots count as later, whatever their time.
+func (p *Plan) findPrivate(ctx context.Context, replacesRoots bool) error {
+	if err := p.compareBuckets(ctx, p.store.backend, replacesRoots); err != nil {
+		return err
+	}
+	return p.compareBuckets(ctx, p.options.Later, true)
+}
+
+// compareBuckets is findPrivate for one store, which may be nil.
+func (p *Plan) compareBuckets(ctx context.Context, b objstore.Conditional, replacesRoots bool) error {
+	s := &p.Settings
+	if b == nil || len(s.Public) == 0 {
+		return nil
+	}
+	later, err := p.laterState(ctx, b, replacesRoots)
+	if err != nil {
+		return fmt.Errorf("read the newest bucket settings: %w", err)
+	}
+	if later == nil {
+		return nil
+	}
+	stillPublic := settingsOf(later).Public
+	s.Public = slices.DeleteFunc(s.Public, func(bucket string) bool {
+		_, public := slices.BinarySearch(stillPublic, bucket)
+		if !public {
+			s.KeptPrivate = append(s.KeptPrivate, bucket)
+		}
+		return !public
+	})
+	slices.Sort(s.KeptPrivate)
+	return nil
+}
+
+// laterState returns the newest readable state of group 0 in a store, without its streams, or nil
+// if none is later than the restored one. A store of copies has states only in its backups.
+func (p *Plan) laterState(ctx context.Context, b objstore.Conditional, replacesRoots bool) (*stream.Machine, error) {
+	root, err := manifest.ReadRoot(ctx, b, 0)
+	if err == nil && root.Store != p.store.id.Store {
+		return nil, nil // another cluster has the store now
+	}
+	if err == nil && root.State != nil {
+		if !replacesRoots && root.Cut <= p.Settings.AsOf.UnixMilli() {
+			return nil, nil
+		}
+		var m *stream.Machine
+		if m, err = metadataOf(ctx, b, root); err == nil {
+			return m, nil
+		}
+	}
+	if err != nil && !cannotBeRead(err) {
+		return nil, err
+	}
+	roots, err := p.laterBackups(ctx, b)
+	if err != nil {
+		return nil, err
+	}
+	for _, root := range roots {
+		if m, err := metadataOf(ctx, b, root); !cannotBeRead(err) {
+			return m, err
+		}
+	}
+	return nil, nil
+}
+
+// laterBackups returns the roots of group 0 in the backups that are not older than the restored
+// state, the newest first.
+func (p *Plan) laterBackups(ctx context.Context, b objstore.Conditional) (roots []*manifest.Root, _ error) {
+	ids, err := manifest.Backups(ctx, b, 1)
+	if err != nil {
+		return nil, err
+	}
+	for _, id := range ids {
+		switch part, err := manifest.ReadBackup(ctx, b, id, 0); {
+		case cannotBeRead(err):
+		case err != nil:
+			return nil, err
+		case part.Root.State != nil && part.Root.Cut >= p.Settings.AsOf.UnixMilli():
+			part.Root.Tables = nil // they can be large
+			roots = append(roots, &part.Root)
+		}
+	}
+	slices.SortFunc(roots, func(a, b *manifest.Root) int {
+		return cmp.Or(cmp.Compare(b.Cut, a.Cut), cmp.Compare(b.Applied, a.Applied))
+	})
+	return roots, nil
+}
+
+// cannotBeRead reports whether a retry would get the same error. A state that the restore does not
+// need must not prevent it then.
+func cannotBeRead(err error) bool { return isFinding(err) || errors.Is(err, objstore.ErrArchived) }
+
+// metadataOf returns the state of a root without its streams.
+func metadataOf(ctx context.Context, b objstore.Store, root *manifest.Root) (*stream.Machine, error) {
+	metadata, err := cold.ReadMetadata(ctx, b, root)
+	if err != nil {
+		return nil, err
+	}
+	r, err := stream.NewRebuild(nil, root.State, metadata)
+	if err != nil {
+		return nil, err
+	}
+	return r.Machine(nil), nil
+}
+
+// keepPrivate turns public_read off for Settings.KeptPrivate.
+func (p *Plan) keepPrivate(now int64) error {
+	for _, b := range namespace.InState(p.groups[0]) {
+		if _, found := slices.BinarySearch(p.Settings.KeptPrivate, b.Name); found {
+			if err := setEntry(p.groups[:1], namespace.Private(b), now); err != nil {
+				return err
+			}
+		}
+	}
+	return nil
+}

@@ -1,0 +1,102 @@
+package restore_test
+
+import (
+	"errors"
+	"slices"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"ursula/core/cold/manifest"
+	"ursula/core/restore"
+	"ursula/core/storage/vfs/faultfs"
+	"ursula/core/store/namespace"
+	"ursula/core/stream"
+)
+
+// madePrivate returns a store whose backup "before" has four public buckets. In its backup "after"
+// and its checkpoints, only "open" is public.
+func madePrivate(t *testing.T) shared {
+	t.Helper()
+	ctx, s := t.Context(), newShared(t)
+	n := open(t, s.options(t, faultfs.New()))
+	buckets := n.Buckets()
+	_, err := buckets.Configure(ctx, stream.DefaultBucket, []byte(`{"public_read":true}`))
+	for _, name := range []string{"open", "closed", "deleted"} {
+		err = errors.Join(err, buckets.Create(ctx, name, namespace.Settings{PublicRead: true, MaxStreams: 7}))
+	}
+	backUp(t, n, "before")
+	for _, name := range []string{"closed", stream.DefaultBucket} {
+		_, failed := buckets.Configure(ctx, name, []byte(`{"public_read":false,"max_streams":8}`))
+		err = errors.Join(err, failed)
+	}
+	err = errors.Join(err, buckets.Delete(ctx, "deleted"))
+	backUp(t, n, "after")
+	if err := errors.Join(err, n.Close()); err != nil {
+		t.Fatal(err)
+	}
+	return s
+}
+
+func TestARestoreOpensNoBucketThatIsKnownToBePrivate(t *testing.T) {
+	copyOf := func(t *testing.T, s shared, backups ...string) shared {
+		copies := newShared(t)
+		for _, name := range backups {
+			if _, err := restore.CopyBackup(t.Context(), s, copies, name); err != nil {
+				t.Fatal(err)
+			}
+		}
+		return copies
+	}
+	all := []string{"closed", "deleted", "open", stream.DefaultBucket}
+	for name, c := range map[string]struct {
+		arrange func(t *testing.T, s shared, o *restore.Options) (from shared)
+		public  []string
+	}{
+		"in place": {func(_ *testing.T, s shared, _ *restore.Options) shared { return s }, []string{"open"}},
+		"a damaged root": {func(t *testing.T, s shared, _ *restore.Options) shared {
+			if err := s.Put(t.Context(), manifest.RootKey(0), []byte("damaged")); err != nil {
+				t.Fatal(err)
+			}
+			return s
+		}, []string{"open"}},
+		"a copy with a later backup": {func(t *testing.T, s shared, _ *restore.Options) shared {
+			return copyOf(t, s, "before", "after")
+		}, []string{"open"}},
+		"a later store": {func(t *testing.T, s shared, o *restore.Options) shared {
+			o.Later = s
+			return copyOf(t, s, "before")
+		}, []string{"open"}},
+		"the store of another cluster": {func(t *testing.T, s shared, o *restore.Options) shared {
+			o.Later = madePrivate(t)
+			return copyOf(t, s, "before")
+		}, all},
+	} {
+		t.Run(name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				o := restore.Options{Backup: "before", Force: true}
+				from := c.arrange(t, madePrivate(t), &o)
+				o.Node = from.options(t, faultfs.New())
+				report, err := restore.Restore(t.Context(), from, o)
+				if err != nil {
+					t.Fatal(err)
+				}
+				n := open(t, o.Node)
+				defer func() { _ = n.Close() }()
+				time.Sleep(2 * time.Second)
+				for _, bucket := range all {
+					want := slices.Contains(c.public, bucket)
+					if got := n.BucketPolicy().IsPublic(bucket); got != want {
+						t.Errorf("%s is public: %v, want %v", bucket, got, want)
+					}
+					if s := report.Settings; slices.Contains(s.Public, bucket) != want || slices.Contains(s.KeptPrivate, bucket) == want {
+						t.Errorf("%s is reported wrongly in %+v", bucket, s)
+					}
+				}
+				if b, err := n.Buckets().Get(t.Context(), "closed"); err != nil || b.Settings.MaxStreams != 7 {
+					t.Errorf("the other settings are not those of the backup: %+v, %v", b, err)
+				}
+			})
+		})
+	}
+}
