@@ -10,10 +10,17 @@ import (
 	"ursula/core/base/quantity"
 )
 
+// DrillWarning is in the status and the log of a drill.
+const DrillWarning = "this is a drill: subscriptions deliver nothing, and expiry, retention, compaction by key and scheduled backups are off. " +
+	"If it is to replace the original, run ursula ctl promote, and restart it without --drill"
+
 // Warnings lists what needs an operator, but leaves the status healthy. Scripts wait for a healthy
 // status between the steps of a rollout, which may be what brings the fix.
 func Warnings(s Status) []string {
 	warnings := scheduleWarnings(s)
+	if s.Drill {
+		warnings = append(warnings, DrillWarning)
+	}
 	for _, m := range s.Members {
 		if cause := m.Health.DeletionsOverdue; m.Reachable && cause != "" {
 			warnings = append(warnings, fmt.Sprintf("objects are overdue for deletion on node %s, in %s", m.ID, cause))

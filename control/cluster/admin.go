@@ -116,6 +116,6 @@ func StandaloneStatus(n *node.Node, id, address string, reports Reports) placeme
 	list := membership.List{Groups: n.Groups(), Members: []membership.Member{{ID: id, Address: address, State: membership.Active}}}
 	view := placement.Assemble(list, groups.Slots(), own, map[string]placement.Report{id: report})
 	status := placement.Summarize(list, view)
-	status.Standalone = true
+	status.Standalone, status.Drill = true, n.Drill()
 	return status
 }

@@ -13,7 +13,9 @@ import (
 type Status struct {
 	Cluster string `json:"cluster"`
 	// Standalone means that the reporting node is not part of a cluster.
-	Standalone bool           `json:"standalone,omitempty"`
+	Standalone bool `json:"standalone,omitempty"`
+	// Drill means that the standalone node runs as a drill.
+	Drill      bool           `json:"drill,omitempty"`
 	MemberList uint64         `json:"member_list"` // version of the member list
 	Members    []MemberStatus `json:"members"`
 	Groups     []GroupStatus  `json:"groups"`

@@ -91,6 +91,11 @@ func Open(ctx context.Context, o Options) (*Node, error) {
 	if err != nil {
 		return nil, err
 	}
+	recorded, err := datadir.IsDrill(o.FS, o.Dir)
+	if err != nil {
+		return nil, errors.Join(err, directory.Close())
+	}
+	o.Drill = o.Drill || recorded
 	n := &Node{options: o, directory: directory}
 	if err := n.open(ctx); err != nil {
 		return nil, errors.Join(err, n.Close())
@@ -577,6 +582,9 @@ func (n *Node) Streams() subscription.Streams {
 
 // Now reads the node's wall clock.
 func (n *Node) Now() time.Time { return n.options.Now() }
+
+// Drill reports whether the node runs as a drill, because of Options.Drill or its directory.
+func (n *Node) Drill() bool { return n.options.Drill }
 
 // StreamTime reads the clock that stamps this node's commands. It differs from Now only in a drill.
 func (n *Node) StreamTime() time.Time { return time.UnixMilli(n.clock.now()) }

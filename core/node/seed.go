@@ -23,8 +23,6 @@ import (
 // is called once the directory may get other files, and may still change the groups.
 func Seed(ctx context.Context, o Options, seed *datadir.Seed, groups []*stream.Machine, term uint64, claimed func() error) (err error) {
 	o.Engine, o.CheckpointEvery = RaftWAL, 0
-	// Whether streams expire or are trimmed is up to the node that opens the directory.
-	o.Drill = true
 	ctx, cancel := o.untilFatal(ctx)
 	defer cancel()
 	open := o.Objects
@@ -36,9 +34,15 @@ func Seed(ctx context.Context, o Options, seed *datadir.Seed, groups []*stream.M
 	if err != nil {
 		return err
 	}
-	if err := claimed(); err != nil {
+	err = claimed()
+	if err == nil && o.Drill {
+		err = o.Directory.RecordDrill()
+	}
+	if err != nil {
 		return errors.Join(err, o.Directory.Close())
 	}
+	// Whether streams expire or are trimmed is up to the node that opens the directory.
+	o.Drill = true
 	n, err := Open(ctx, o)
 	if err != nil {
 		return err

@@ -21,7 +21,7 @@ const (
 )
 
 func alive(evidence string) error {
-	return fmt.Errorf("%w: %s. Stop its nodes first, or restore a copy with --to; "+
+	return fmt.Errorf("%w: %s. Stop its nodes first, or restore a copy with --to and --drill; "+
 		"--force fences them, and appends that only their disks have are then not in the new cluster", ErrAlive, evidence)
 }
 

@@ -156,7 +156,7 @@ func (p *Plan) readDisks(c *choice) (disks []*disk, err error) {
 
 func diverged(why, one, other string) error {
 	return fmt.Errorf("%w: %s. Choose with --prefer %s or --prefer %s; a second run with the other choice, "+
-		"and with --to, exports the other history", ErrDiverged, why, shellquote.Word(one), shellquote.Word(other))
+		"and with --to and --drill, exports the other history", ErrDiverged, why, shellquote.Word(one), shellquote.Word(other))
 }
 
 // difference says why two directories are not of one history, or returns "".

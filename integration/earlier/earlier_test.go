@@ -49,7 +49,7 @@ func TestBuckets(t *testing.T) {
 func TestBackups(t *testing.T) {
 	eachOf(t, newestOrAll(), func(t *testing.T, dir string) {
 		data, store := filepath.Join(t.TempDir(), "data"), "dir:"+t.TempDir()
-		t.Log(harness.Command(t, nil, "ctl", "restore", "--from", "dir:"+filepath.Join(dir, "bucket"), "--backup", "kept", "--to", store, "--data", data))
+		t.Log(harness.Command(t, nil, "ctl", "restore", "--from", "dir:"+filepath.Join(dir, "bucket"), "--backup", "kept", "--to", store, "--promote", "--data", data))
 		goOn(t, harness.Config{Dir: data, Args: []string{"--cold", store}}, answersOfBucket(t, dir))
 	})
 }

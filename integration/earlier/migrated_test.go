@@ -231,7 +231,7 @@ func TestAMigratedStreamIsRestored(t *testing.T) {
 
 	config.Dir = filepath.Join(t.TempDir(), "data")
 	config.Args = []string{"--cold", "dir:" + t.TempDir()}
-	harness.Command(t, nil, "ctl", "restore", "--from", store, "--backup", "kept", "--to", config.Args[1], "--data", config.Dir)
+	harness.Command(t, nil, "ctl", "restore", "--from", store, "--backup", "kept", "--to", config.Args[1], "--promote", "--data", config.Dir)
 	w.client = wire.New(harness.Start(t, config).URL())
 	next := w.append("text", " and other bytes", text).Next()
 	if next <= legacy(14) {

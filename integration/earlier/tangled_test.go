@@ -126,7 +126,7 @@ func (c tangledCase) prepare(t *testing.T, dir string) (args []string, config ha
 	}
 	if c.backup != "" {
 		store = "dir:" + filepath.Join(dir, "target")
-		args = append(args, "--backup", c.backup, "--to", store)
+		args = append(args, "--backup", c.backup, "--to", store, "--drill")
 	}
 	if c.partial {
 		args = append(args, "--partial")

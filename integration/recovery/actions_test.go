@@ -155,7 +155,7 @@ func (h *history) restoreElsewhere(b backup) {
 	h.stores++
 	to := fmt.Sprint("s3://simulation/store-", h.stores)
 	h.requireStoreUnchanged(func() {
-		disk, report, err := h.cluster.Restore(h.first, h.store, "--backup", b.name, "--to", to)
+		disk, report, err := h.cluster.Restore(h.first, h.store, "--backup", b.name, "--to", to, "--promote")
 		h.must(err)
 		h.store, h.backups = to, nil
 		h.startFirst(disk, b.has, report)

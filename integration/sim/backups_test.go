@@ -158,7 +158,7 @@ func (o *operator) checkBackups(ctx context.Context, s *Server) error {
 func (o *operator) restoreBackup(ctx context.Context, s *Server, kind, to string) (err error) {
 	var disk *Disk
 	b := o.backups[kind]
-	flags := []string{"--backup", b.name, "--to", to}
+	flags := []string{"--backup", b.name, "--to", to, "--promote"}
 	switch {
 	case kind == copiedDisks:
 		to = ""

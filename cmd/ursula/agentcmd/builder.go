@@ -185,7 +185,7 @@ func explain(err error) error {
 }
 
 func (b builder) execute(ctx context.Context, sub *cobra.Command, store coldstore.Description, args []string) error {
-	sub.SetArgs(append(args, "--node-id", b.node, "--no-next-step",
+	sub.SetArgs(append(args, "--node-id", b.node, "--no-next-step", "--promote",
 		"--partial="+strconv.FormatBool(b.partial), "--yes="+strconv.FormatBool(b.yes),
 		"--s3-endpoint", store.Endpoint, "--s3-region", store.Region, "--s3-kms-key", store.KMSKey,
 		"--s3-path-style="+strconv.FormatBool(store.PathStyle)))

@@ -179,7 +179,7 @@ func groups() []group {
 				func(c *Config) value { return sizeOf(&c.Room.High) }},
 			{"expiry-grace", "how long to retain an expired stream in case the clock was wrong, capped at its original lifetime",
 				func(c *Config) value { return durationOf(&c.ExpiryGrace) }},
-			{"drill", "run a restored copy without subscription deliveries, expiry, retention and compaction by key; standalone nodes only",
+			{"drill", "make the data directory a drill until ursula ctl promote: no subscription deliveries, expiry, retention or compaction by key; standalone nodes only",
 				func(c *Config) value { return boolOf(&c.Drill) }},
 		}},
 		{"HTTP", []key{

@@ -40,7 +40,8 @@ func newCommand(c *connection) *cobra.Command {
   ursula ctl rollout run
   ursula ctl bucket set docs max_bytes=1000000000
   ursula ctl restore --from s3://my-bucket/ursula --data /var/lib/ursula   # after the loss of every node`,
-	}, newCluster(c), newRollout(c), newBackup(c), newScrub(c), newBucket(c), storecmd.NewRestore(), storecmd.NewRecover(), newCold(c))
+	}, newCluster(c), newRollout(c), newBackup(c), newScrub(c), newBucket(c), storecmd.NewRestore(), storecmd.NewRecover(),
+		storecmd.NewPromote(), newCold(c))
 	group.PersistentPreRunE = c.checkFlags
 	contexts.AddFlag(group)
 	group.PersistentFlags().StringSliceVar(&c.admin, "admin", []string{"http://" + config.Default().AdminListen},

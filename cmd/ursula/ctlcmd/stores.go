@@ -33,7 +33,7 @@ func newBackup(c *connection) *cobra.Command {
   ursula ctl backup list --from s3://my-bucket/ursula
   ursula ctl backup copy before-upgrade --from s3://my-bucket/ursula --to s3://other-bucket/ursula
   ursula ctl backup delete before-upgrade
-  ursula ctl restore --from s3://my-bucket/ursula --backup before-upgrade --to s3://my-bucket/new --data /var/lib/ursula`,
+  ursula ctl restore --from s3://my-bucket/ursula --backup before-upgrade --to s3://my-bucket/new --drill --data /var/lib/ursula`,
 	}, newCreateBackup(c), newListBackups(c), newDeleteBackup(c), storecmd.NewCopyBackup())
 }
 

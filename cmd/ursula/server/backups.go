@@ -19,7 +19,7 @@ func (s *storage) startBackups(status func() placement.Status) func() placement.
 		manager.Withheld = func() []string { return s.withheldObjects(status) }
 	}
 	schedule := s.config.Backups
-	if schedule.Interval == 0 || s.config.Drill {
+	if schedule.Interval == 0 || s.node.Drill() {
 		return func() placement.BackupSchedule { return placement.BackupSchedule{} }
 	}
 	scheduler := &backup.Scheduler{

@@ -8,6 +8,8 @@ import (
 	"ursula/cmd/ursula/config"
 	"ursula/control/admin"
 	"ursula/control/placement"
+	"ursula/core/node/datadir"
+	"ursula/core/storage/vfs"
 )
 
 // awaitStatus waits until the status in JSON has had each of the texts.
@@ -33,6 +35,14 @@ func TestAStandaloneNodeCreatesAScheduledBackupExceptInADrill(t *testing.T) {
 	s.end()
 
 	k.Drill = false
+	s = run(t, k)[0]
+	if s.stops[stopBackups] != nil {
+		t.Error("a start without the flag has ended the drill")
+	}
+	s.end()
+	if err := datadir.Promote(vfs.OS{}, k.Data); err != nil {
+		t.Fatal(err)
+	}
 	for range 2 { // a restart adds none
 		s = run(t, k)[0]
 		awaitStatus(t, s, `"last":`, `"warnings": []`)

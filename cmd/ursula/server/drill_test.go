@@ -3,6 +3,7 @@ package server
 import (
 	"encoding/json"
 	"io"
+	"log/slog"
 	"net/http"
 	"net/http/httptest"
 	"strings"
@@ -72,10 +73,13 @@ func TestADrillOfARestoredCopy(t *testing.T) {
 	put(s.url+"old", "yesterday", http.Header{"Stream-Expires-At": {time.Now().Add(-24 * time.Hour).Format(time.RFC3339)}})
 	s.end()
 	execute(storecmd.NewRestore(), "1 subscriptions call the original's webhooks",
-		"--from", original.Cold.Store.URL, "--to", restored.Cold.Store.URL, "--data", restored.Data)
+		"--from", original.Cold.Store.URL, "--to", restored.Cold.Store.URL, "--data", restored.Data, "--promote", "--dry-run")
+	execute(storecmd.NewRestore(), "This is a drill",
+		"--from", original.Cold.Store.URL, "--to", restored.Cold.Store.URL, "--data", restored.Data, "--drill")
 
-	restored.Drill, restored.PublicURL = true, publicURL
+	restored.PublicURL = publicURL
 	servers := run(t, restored, plain(t))
+	awaitStatus(t, servers[0], `"drill": true`, "this is a drill")
 	for range 2 {
 		execute(streamcmd.New(), "its copy expires never", "copy", servers[0].url+"old", servers[1].url+"old")
 	}
@@ -85,9 +89,20 @@ func TestADrillOfARestoredCopy(t *testing.T) {
 		t.Fatal("the drill has called the webhook")
 	}
 
-	restored.Drill = false
-	run(t, restored)
+	execute(storecmd.NewPromote(), "promoted", "--data", restored.Data)
+	awaitStatus(t, run(t, restored)[0], `"warnings": []`)
 	harness.Until(t, "the pending job is delivered with the new callback URL", calledByCopy.Load)
+}
+
+func TestAMemberRefusesTheDirectoryOfADrill(t *testing.T) {
+	t.Parallel()
+	alone, k := plain(t), trio(t, func() config.Config { return plain(t) })[0]
+	alone.Drill, alone.Data = true, k.Data
+	run(t, alone)[0].end()
+	err := newTestServer(k, slog.New(slog.DiscardHandler)).run(t.Context(), io.Discard)
+	if err == nil || !strings.Contains(err.Error(), "ursula ctl promote --data") {
+		t.Errorf("got %v", err)
+	}
 }
 
 func TestAMemberRefusesADrill(t *testing.T) {

@@ -84,8 +84,13 @@ func (s *storage) openNode(ctx context.Context, o node.Options) (err error) {
 	if s.config.Backups.Interval != 0 && s.node.Cold().Backups == nil {
 		return fmt.Errorf("backup-interval: %w", manifest.ErrNone)
 	}
-	if s.config.Drill {
-		s.log.Warn("this is a drill: subscriptions deliver nothing, and expiry, retention and compaction by key are off")
+	if s.config.Drill && s.node.Durable() {
+		if err := s.node.Directory().RecordDrill(); err != nil {
+			return err
+		}
+	}
+	if s.node.Drill() {
+		s.log.Warn(admin.DrillWarning)
 	}
 	if s.env.Opened != nil {
 		s.env.Opened(s.node)
@@ -273,7 +278,7 @@ func (s *storage) startSubscriptions(handOver func(context.Context, string) erro
 		Feed:     s.feed,
 		Log:      s.log,
 		Rebase:   control.Rebase(s.config.PublicURL),
-		Paused:   s.config.Drill,
+		Paused:   s.node.Drill(),
 		Limits:   subscription.Limits{Deliveries: webhooksWithin(s.env.OpenFiles), Memory: s.budgets.Subscriptions, Work: s.budgets.SubscriptionWork},
 	})
 	if err != nil {

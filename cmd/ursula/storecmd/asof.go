@@ -38,6 +38,9 @@ func (r *restoration) restoreAsOf(cmd *cobra.Command, source coldstore.Descripti
 	case strings.HasPrefix(target.URL+"/", strings.TrimSuffix(source.URL, "/")+"/"):
 		return usage.Errorf("--as-of never changes %s: name a store outside it with --to", source)
 	}
+	if err := r.checkPurpose(source, target); err != nil {
+		return err
+	}
 	p := &storeAsOf{at: at.Truncate(time.Second).UTC()}
 	failed := func(err error) error {
 		return fmt.Errorf("restore %s as of %s: %w", source, p.at.Format(time.RFC3339), err)

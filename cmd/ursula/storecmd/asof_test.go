@@ -137,6 +137,7 @@ func TestRestoreAsOf(t *testing.T) {
 		{name: "empty time", flag: "--as-of=", want: "is not a time"},
 		{name: "no zone", flag: "--as-of=2000-01-01T00:10:00", want: "is not a time"},
 		{name: "directory", flag: "--from=dir:/nowhere", want: "needs a versioned S3 bucket"},
+		{name: "no purpose", flag: "--drill=false", want: "needs --drill or --promote"},
 		{name: "empty target", flag: "--to=", want: "a new store with --to"},
 		{name: "same target", flag: "--to=s3://bucket/p", want: "outside it"},
 		{name: "same target with a slash", flag: "--to=s3://bucket/p/", want: "outside it"},
@@ -161,7 +162,7 @@ func TestRestoreAsOf(t *testing.T) {
 			defer server.Close()
 			data := t.TempDir()
 			out, err := run(t, NewRestore(), append([]string{"--from=s3://bucket/p", "--as-of=2000-01-01T00:10:00Z", "--to=dir:" + t.TempDir(),
-				"--data", data, "--s3-endpoint", server.URL, "--s3-path-style"}, strings.Fields(c.flag)...)...)
+				"--drill", "--data", data, "--s3-endpoint", server.URL, "--s3-path-style"}, strings.Fields(c.flag)...)...)
 			files, _ := os.ReadDir(data)
 			if (err == nil) != c.restores || (len(files) > 0) != c.restores || !strings.Contains(fmt.Sprint(out, err), c.want) {
 				t.Errorf("%v, with %d files; want %q:\n%s", err, len(files), c.want, out)

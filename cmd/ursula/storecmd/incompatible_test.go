@@ -28,7 +28,7 @@ func TestRestoreChecksTheStoreThatItContinuesIn(t *testing.T) {
 	} {
 		store := s3test.NewMock(quirks)
 		server := httptest.NewServer(store)
-		_, err := run(t, NewRestore(), "--from", source, "--to", "s3://bucket/p", "--s3-endpoint", server.URL, "--s3-path-style",
+		_, err := run(t, NewRestore(), "--from", source, "--to", "s3://bucket/p", "--promote", "--s3-endpoint", server.URL, "--s3-path-style",
 			"--data", filepath.Join(t.TempDir(), "data"))
 		server.Close()
 		if !errors.Is(err, want) || (len(store.Keys()) == 0) != (want != nil) {

@@ -36,7 +36,9 @@ Use this command after a permanent loss of quorum, for the directories of fenced
 the nodes first. Each group is taken from the directory or the object store that has its newest state. The command prints
 what it will keep before it acts, and never changes the old directories. Old members cannot join the new cluster.
 
-The new cluster takes over the object store that the directories name. With --to or --no-store, that store is not changed.`,
+The new cluster takes over the object store that the directories name. With --to or --no-store, that store is not changed.
+--to needs --drill for a copy that may run beside the original, or --promote for its replacement. What is recovered from the
+directory of a drill is a drill too, unless you pass --promote.`,
 		Example: `  ursula ctl recover --data /var/lib/ursula --dry-run
   ursula ctl recover --data /var/lib/ursula --data /mnt/node2 --into /var/lib/ursula-new`,
 		Args: usage.Args(cobra.NoArgs),
@@ -71,6 +73,11 @@ func (r *recovery) run(cmd *cobra.Command) error {
 			return err
 		}
 		defer s.close()
+		drill, err := datadir.IsDrill(r.FS, dir)
+		if err != nil {
+			return err
+		}
+		r.fromDrill = r.fromDrill || drill
 		r.options.Survivors = append(r.options.Survivors, s.Survivor)
 		r.inputs = append(r.inputs, s.directories...)
 		if s.store.URL != "" && !slices.ContainsFunc(named, func(d coldstore.Description) bool { return d.URL == s.store.URL }) {

@@ -17,7 +17,7 @@ import (
 )
 
 // printPlan says what a restore keeps and loses.
-func printPlan(w io.Writer, r *restore.Report, source coldstore.Description) error {
+func printPlan(w io.Writer, r *restore.Report, source coldstore.Description, drill bool) error {
 	if err := printGroups(w, r.Groups); err != nil {
 		return err
 	}
@@ -52,10 +52,10 @@ func printPlan(w io.Writer, r *restore.Report, source coldstore.Description) err
 		fmt.Fprintln(w, "warning: this replaces an earlier restore into the same store, whose data directory is then useless. "+
 			"Start only the new directory. Two copies need two stores: see --to")
 	}
-	printSettings(w, r.Settings)
-	if r.Webhooks > 0 {
+	printSettings(w, r.Settings, drill)
+	if r.Webhooks > 0 && !drill {
 		fmt.Fprintf(w, "warning: once the node starts, %d subscriptions call the original's webhooks with the original's keys, "+
-			"and may repeat finished jobs. Unless this node replaces the original, start it with --drill\n", r.Webhooks)
+			"and may repeat finished jobs. Unless this node replaces the original, use --drill\n", r.Webhooks)
 	}
 	printKept(w, r, source)
 	return nil
@@ -74,7 +74,7 @@ func printKept(w io.Writer, r *restore.Report, source coldstore.Description) {
 }
 
 // printSettings names the buckets whose settings the operator should check.
-func printSettings(w io.Writer, s restore.Settings) {
+func printSettings(w io.Writer, s restore.Settings, drill bool) {
 	if len(s.KeptPrivate) > 0 {
 		fmt.Fprintln(w, "private: these buckets were made private or deleted later, so they are restored without public_read:", strings.Join(s.KeptPrivate, ", "))
 	}
@@ -86,7 +86,11 @@ func printSettings(w io.Writer, s restore.Settings) {
 		fmt.Fprintln(w, "check: anybody can read these buckets once the node serves:", strings.Join(s.Public, ", "))
 	}
 	if len(s.Deleting) > 0 {
-		fmt.Fprintln(w, "check: these buckets expire, trim or compact streams once the node starts:", strings.Join(s.Deleting, ", "))
+		when := "the node starts"
+		if drill {
+			when = "the drill is promoted"
+		}
+		fmt.Fprintf(w, "check: these buckets expire, trim or compact streams once %s: %s\n", when, strings.Join(s.Deleting, ", "))
 	}
 }
 

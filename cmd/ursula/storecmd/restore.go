@@ -67,7 +67,8 @@ Use this command when the disks of all nodes are lost, or to go back to a named 
 
 The new cluster takes over the store, which fences the old nodes: they can no longer write to it. The command refuses to take
 over while a running cluster writes the store's heartbeat or checkpoints, or if a member has used the directory. With --to,
-the new cluster continues in another store, and the old store is not changed.
+the new cluster continues in another store, and the old store is not changed. That needs --drill for a copy that may run
+beside the original, or --promote for its replacement.
 
 With --as-of, each group goes back to its last checkpoint before that time, even if the objects have been deleted since.
 This needs an S3 bucket with versioning, and --to.
@@ -104,20 +105,24 @@ skipped, which is not an error. A backup has every fork that was acknowledged be
 // restoration is the arguments that `restore` and `recover` share.
 type restoration struct {
 	Machine
-	from, to    string
-	later       string // see restore.Options.Later
-	dir, nodeID string // the new node's data directory and id
-	dryRun      bool
-	noNextStep  bool
-	options     restore.Options
+	from, to       string
+	later          string // see restore.Options.Later
+	dir, nodeID    string // the new node's data directory and id
+	drill, promote bool
+	dryRun         bool
+	noNextStep     bool
+	options        restore.Options
 
-	inputs   []string     // directories that must not change
-	recorded coldstore.S3 // how the survivors reached S3
+	inputs    []string     // directories that must not change
+	recorded  coldstore.S3 // how the survivors reached S3
+	fromDrill bool         // a survivor is the directory of a drill
 }
 
 func (r *restoration) addFlags(cmd *cobra.Command) {
 	flags := cmd.Flags()
-	flags.StringVar(&r.to, "to", "", "another `store` to continue in, which gets copies of the objects (default: the same one)")
+	flags.StringVar(&r.to, "to", "", "another `store` to continue in, which gets copies of the objects (default: the same one); needs --drill or --promote")
+	flags.BoolVar(&r.drill, "drill", false, "create a copy that calls no webhooks and expires nothing, until ursula ctl promote")
+	flags.BoolVar(&r.promote, "promote", false, "create the replacement of the original, which calls its webhooks")
 	flags.BoolVar(&r.options.Partial, "partial", false, "accept the listed losses, and keep everything else")
 	flags.BoolVar(&r.options.Force, "force", false, "take the store over without checking that its cluster has stopped")
 	flags.BoolVar(&r.dryRun, "dry-run", false, "print what would be kept and lost, and change nothing; losses are an error without --partial")
@@ -141,6 +146,9 @@ func storeOf(cmd *cobra.Command, flag, url string) (coldstore.Description, error
 func (r *restoration) restore(cmd *cobra.Command, source coldstore.Description) error {
 	target, err := r.target(cmd, source)
 	if err != nil {
+		return err
+	}
+	if err := r.checkPurpose(source, target); err != nil {
 		return err
 	}
 	var from coldstore.Store
@@ -226,7 +234,7 @@ func (r *restoration) execute(cmd *cobra.Command, from objstore.Conditional, sou
 		return err
 	}
 	defer plan.Close()
-	if err := printPlan(out, &plan.Report, source); err != nil {
+	if err := printPlan(out, &plan.Report, source, r.isDrill()); err != nil {
 		return err
 	}
 	if r.dryRun {
@@ -256,7 +264,7 @@ func (r *restoration) execute(cmd *cobra.Command, from objstore.Conditional, sou
 	}
 	if report.Refreshed {
 		fmt.Fprintln(out, "\nthe running cluster has replaced objects meanwhile, so its newer checkpoints are restored:")
-		if err := printPlan(out, report, source); err != nil {
+		if err := printPlan(out, report, source, r.isDrill()); err != nil {
 			return err
 		}
 	} else if len(report.Losses) != listed { // copying has found damaged objects
@@ -268,9 +276,9 @@ func (r *restoration) execute(cmd *cobra.Command, from objstore.Conditional, sou
 		_, err = fmt.Fprintln(out)
 		return err
 	}
-	if target != source {
-		fmt.Fprint(out, "\nIf this is a drill, add --drill to the command below, or the node calls the original's webhooks.\n"+
-			"A drill also needs free ports in --listen and --admin-listen.")
+	if r.isDrill() {
+		fmt.Fprint(out, "\nThis is a drill until ursula ctl promote: the node calls no webhooks, and expires nothing.\n"+
+			"Beside another server, it needs free ports in --listen and --admin-listen.")
 	}
 	return printNextStep(out, r.options.Node, target)
 }
@@ -282,6 +290,7 @@ func (r *restoration) newNode(target coldstore.Description, store coldstore.Stor
 		FS:         r.FS,
 		Dir:        r.dir,
 		NodeID:     r.nodeID,
+		Drill:      r.isDrill(),
 		Watermarks: cold.Watermarks{Flush: 1 << 40, Evict: 2 << 40, Reject: 4 << 40},
 		Objects: func() (node.Objects, error) {
 			if store == nil {

@@ -3,6 +3,7 @@ package storecmd
 import (
 	"bytes"
 	"errors"
+	"fmt"
 	"os"
 	"path/filepath"
 	"strings"
@@ -65,7 +66,7 @@ func TestRestore(t *testing.T) {
 		store, other := lose(t), "dir:"+filepath.Join(t.TempDir(), "other")
 		for _, c := range []struct{ to, goesOn string }{{other, other}, {"", store}} {
 			dir := filepath.Join(t.TempDir(), "data")
-			out, err := run(t, NewRestore(), "--from", store, "--to", c.to, "--data", dir)
+			out, err := run(t, NewRestore(), "--from", store, "--to", c.to, "--data", dir, fmt.Sprint("--drill=", c.to != ""))
 			if err != nil {
 				t.Fatal(err)
 			}
@@ -74,8 +75,8 @@ func TestRestore(t *testing.T) {
 					t.Errorf("no %q in:\n%s", want, out)
 				}
 			}
-			if strings.Contains(out, "add --drill") != (c.to != "") {
-				t.Errorf("only a restore into another store can be a drill; with --to %q:\n%s", c.to, out)
+			if strings.Contains(out, "This is a drill") != (c.to != "") {
+				t.Errorf("only a drill is announced as one; with --to %q:\n%s", c.to, out)
 			}
 			if strings.Contains(out, "cold verify --from "+c.goesOn) != (c.to == "") {
 				t.Errorf("only a restore in place leaves objects unchecked; with --to %q:\n%s", c.to, out)
@@ -125,7 +126,7 @@ func TestRestoreSaysWhatIsWrong(t *testing.T) {
 func TestAForkIsLostOnlyWithDamage(t *testing.T) {
 	for want, losses := range map[string][]error{`skipped: the fork "v1/f" is newer`: nil, `lost: the fork "v1/f"`: {errors.New("a table")}} {
 		var out strings.Builder
-		err := printPlan(&out, &restore.Report{Lost: []stream.Name{"v1/f"}, Losses: losses}, coldstore.Description{})
+		err := printPlan(&out, &restore.Report{Lost: []stream.Name{"v1/f"}, Losses: losses}, coldstore.Description{}, false)
 		if err != nil || !strings.HasPrefix(out.String(), want) {
 			t.Errorf("got %q, %v; want %q", &out, err, want)
 		}
@@ -153,7 +154,7 @@ func TestASecondRestoreIntoAStoreWarns(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		from, to := lose(t), "dir:"+t.TempDir()
 		for i, flag := range []string{"--dry-run=false", "--dry-run", "--dry-run=false"} {
-			out, err := run(t, NewRestore(), "--from", from, "--to", to, "--data", t.TempDir(), flag)
+			out, err := run(t, NewRestore(), "--from", from, "--to", to, "--promote", "--data", t.TempDir(), flag)
 			if err != nil || strings.Contains(out, "replaces an earlier restore") != (i > 0) {
 				t.Errorf("run %d: %v:\n%s", i, err, out)
 			}
