@@ -18,6 +18,9 @@ import (
 // the store is verified. Any other failure to save the History stops the server.
 func (m *Manager) Claimed(ctx context.Context, own bool) error {
 	if own {
+		if err := m.refuseUnmarkedCopy(ctx); err != nil {
+			return err
+		}
 		if l := m.options.Store; l.Shared() && m.History.Current() != l {
 			if err := objstore.CheckConditions(ctx, m.documents); err != nil {
 				return fmt.Errorf("%s: %w", l, err)

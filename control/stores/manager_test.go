@@ -63,7 +63,11 @@ func TestAStoreIsNotUsedUntilItIsRecorded(t *testing.T) {
 			var fatal error
 			disk, store := faultfs.New(), objstore.Location{URL: "dir:/objects"}
 			m := New(Options{FS: disk, Store: store, Log: slog.New(slog.DiscardHandler), Fail: func(err error) { fatal = err }})
-			m.History, m.claim = history(t, disk), newClaimedStore(openDirectory(t))
+			m.documents = openDirectory(t)
+			m.History, m.claim = history(t, disk), newClaimedStore(m.documents)
+			if err := manifest.Claim(t.Context(), m.documents, manifest.StoreIdentity{Store: "s", Epoch: 1, Groups: 1}); err != nil {
+				t.Fatal(err)
+			}
 			disk.Inject(faultfs.Rule{Op: faultfs.OpCreate, Nth: 1, Err: cause})
 			err := m.Claimed(t.Context(), true)
 			if m.Writable() {

@@ -329,6 +329,16 @@ func (p *Peers) withOtherStore() (_ placement.MemberStatus, ok bool) {
 // members push no copies to each other, so one with a wrong endpoint would keep its objects where
 // no other member can read them.
 func (p *Peers) checkUnclaimed(ctx context.Context) error {
+	if user := p.userOfStore(ctx); user != "" {
+		return fmt.Errorf("%w: member %s uses %s, but %s is not there: check --s3-endpoint and AWS_ENDPOINT_URL (this node uses %s)",
+			manifest.ErrForeign, user, p.location, manifest.IdentityKey, endpointOf(p.location))
+	}
+	return nil
+}
+
+// userOfStore returns another member that has claimed a store with this member's URL, or "". It
+// waits briefly for the first reports.
+func (p *Peers) userOfStore(ctx context.Context) string {
 	ctx, cancel := context.WithTimeout(ctx, reportWait)
 	defer cancel()
 	for len(p.others()) == 0 && len(p.cluster.Status().Members) != 1 {
@@ -338,11 +348,10 @@ func (p *Peers) checkUnclaimed(ctx context.Context) error {
 	}
 	for _, m := range p.others() {
 		if m.Cold.Store == p.location.URL && m.Cold.Unseen == 0 { // see Report
-			return fmt.Errorf("%w: member %s uses %s, but %s is not there: check --s3-endpoint and AWS_ENDPOINT_URL (this node uses %s)",
-				manifest.ErrForeign, m.ID, p.location, manifest.IdentityKey, endpointOf(p.location))
+			return m.ID
 		}
 	}
-	return nil
+	return ""
 }
 
 // mirrorCatalog hides all groups while the mirror is idle.
