@@ -36,10 +36,10 @@ gate-memory: build s3-server ## every load within 256 MiB, also over HTTP/2 and 
 	$(PROVE) -parallel 6 -timeout 30m ./integration/memory -http2 $(REPORT)
 	$(PROVE) -parallel 6 -timeout 30m ./integration/memory -run TestEveryOperationKeepsToTheBudgets -edge $(REPORT)
 
-# The hunt has the models' further seeds, the SDK's other suites on a cluster, and the engines over HTTP/1.1.
+# The hunt has the models' further seeds, the SDK's other suites on a cluster, a chat's reloads at every chunk, and the engines over HTTP/1.1.
 gate-clients: long-tools ## the official clients on every deployment, relays and session stores
 	$(LONG_E2E) ./integration/client ./integration/relays ./integration/sessions \
-	    -skip '^(TestSDK.*|TestEngines|TestBrowser|Test.*Examples?)$$' $(REPORT)
+	    -skip '^(TestSDK.*|TestChatWithTheLowestAI|TestEngines|TestBrowser|Test.*Examples?)$$' $(REPORT)
 gate-browsers: long-tools ## all of the SDK's browser tests in Firefox and WebKit, and more pages in Chromium
 	$(LONG_E2E) ./integration/client -run '^TestBrowser$$|^TestEngines$$/firefox|^TestEngines$$/webkit' -skip '^TestEngines$$/./http1' $(REPORT)
 
