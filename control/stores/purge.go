@@ -15,8 +15,8 @@ import (
 	"ursula/control/admin"
 	"ursula/control/stores/moving"
 	"ursula/core/base/backoff"
-	"ursula/core/cold"
 	"ursula/core/cold/manifest"
+	"ursula/core/cold/rootcheck"
 	"ursula/core/objstore"
 	"ursula/core/storage/vfs"
 )
@@ -311,7 +311,7 @@ func checkOwner(ctx context.Context, l objstore.Location, store objstore.Conditi
 // its backups needs. The groups' states do not name such objects. moving.Purge refuses backups that
 // were not copied at all. The last two arguments are the Manager's fields of those names.
 func checkBackups(ctx context.Context, former, documents objstore.Conditional, current objstore.Store) error {
-	checker := cold.NewRootChecker(current)
+	checker := rootcheck.New(current)
 	for object, err := range current.List(objstore.ListAll(ctx), manifest.BackupsPrefix) {
 		if err != nil {
 			return err
@@ -328,9 +328,13 @@ func checkBackups(ctx context.Context, former, documents objstore.Conditional, c
 		if errors.Is(err, objstore.ErrNotFound) {
 			continue
 		}
+		var report rootcheck.Report
+		if err == nil {
+			report, err = checker.Check(ctx, &part.Root)
+		}
 		var missing []string
 		if err == nil {
-			missing, err = checker.Missing(ctx, &part.Root)
+			missing, err = report.Unusable()
 		}
 		if err != nil {
 			return fmt.Errorf("%w: cannot check the backup %s (copy any damaged part again; --with-backups skips the check, and may lose the backup): %w", moving.ErrNeeded, id.Name, err)
@@ -346,8 +350,8 @@ func checkBackups(ctx context.Context, former, documents objstore.Conditional, c
 	return nil
 }
 
-// refuseForBackup returns the refusal for a key of RootChecker.Missing. If that object exists, it
-// is empty, or one of the backup's tables is damaged.
+// refuseForBackup returns the refusal for a key of rootcheck.Report.Unusable. If that object
+// exists, it is empty, or one of the backup's tables is damaged.
 func refuseForBackup(ctx context.Context, current objstore.Store, backup, key string) error {
 	if _, err := current.Stat(objstore.Direct(ctx), key); err == nil {
 		return fmt.Errorf("%w: the backup %s is damaged in the current store: run ursula ctl cold repair first", moving.ErrNeeded, backup)
