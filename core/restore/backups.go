@@ -12,6 +12,7 @@ import (
 	"ursula/core/cold/backup/complete"
 	"ursula/core/cold/deletion"
 	"ursula/core/cold/manifest"
+	"ursula/core/cold/rootcheck"
 	"ursula/core/objstore"
 	"ursula/core/stream/slot"
 )
@@ -387,26 +388,19 @@ func ListBackups(ctx context.Context, b objstore.Conditional) ([]StoredBackup, e
 			parts[i] = verdict.Parts
 		}
 	}
-	checker := cold.NewRootChecker(b)
+	checker := rootcheck.New(b)
 	for i := range all {
 		for _, part := range parts[i] {
-			missing, err := checker.Missing(ctx, &part.Root)
-			if isWithheld(err) {
+			report, err := checker.Check(ctx, &part.Root)
+			missing := report.Missing
+			switch err = cmp.Or(err, report.Unread); {
+			case err == nil, errors.Is(err, objstore.ErrNotFound) && len(missing) > 0:
+			case manifest.IsLost(err):
+				all[i].Unreadable, missing = err, nil
+			case isWithheld(err):
 				all[i].Withheld = err
-			} else if err != nil {
+			default:
 				return nil, err
-			}
-			if len(missing) > 0 {
-				// For a damaged table, these are all of the root's own objects, intact ones too.
-				switch _, err := deletion.ReadRootNeeds(ctx, b, &part.Root); {
-				case err == nil, errors.Is(err, objstore.ErrNotFound):
-				case manifest.IsLost(err):
-					all[i].Unreadable, missing = err, nil
-				case isWithheld(err):
-					all[i].Withheld = err
-				default:
-					return nil, err
-				}
 			}
 			if complete.LacksRoot(part) {
 				missing = append(missing, part.FirstMissing)
