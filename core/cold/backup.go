@@ -12,6 +12,7 @@ import (
 	"ursula/core/cold/deletion"
 	"ursula/core/cold/manifest"
 	"ursula/core/cold/objcheck"
+	"ursula/core/cold/rootcheck"
 	"ursula/core/objstore"
 )
 
@@ -244,15 +245,39 @@ func (w *backupWriter) checkedCheckpoint(
 
 // checkRoot returns the keys of the missing or damaged objects that the stored root needs.
 func (w *backupWriter) checkRoot(ctx context.Context, r *replica) (missing []string, err error) {
-	root, damage, checker := r.published.root, r.Damage(), NewRootChecker(w.store)
-	err = r.jobs.call(func() (err error) {
-		if err = checker.exclude(ctx, damage); err == nil {
-			missing, err = checker.Missing(ctx, &root)
+	root, damage := r.published.root, r.Damage()
+	err = r.jobs.call(func() error {
+		checker := rootcheck.New(w.store)
+		if err := w.excludeDamage(ctx, checker, damage); err != nil {
+			return err
 		}
-		w.checkpoints.options.Reader.report(checker.corrupt)
+		report, err := checker.Check(ctx, &root)
+		if err != nil {
+			return err
+		}
+		if len(report.Missing) == 0 {
+			w.checkpoints.options.Reader.report(report.Unread)
+		}
+		missing, err = report.Unusable()
 		return err
 	})
 	return missing, err
+}
+
+// excludeDamage makes the objects on the list of damage count as missing, unless they read well
+// again.
+func (w *backupWriter) excludeDamage(ctx context.Context, checker *rootcheck.Checker, notes []DamageNote) error {
+	for _, n := range notes {
+		if n.Missing() {
+			continue // the listing shows it
+		}
+		if _, err := n.Check(ctx, w.store); manifest.IsLost(err) || objcheck.IsWithheld(err) {
+			checker.Exclude(n.Key)
+		} else if err != nil {
+			return err
+		}
+	}
+	return nil
 }
 
 // checkFailed handles an error of checkRoot by pausing the group's backups. The claim on the root

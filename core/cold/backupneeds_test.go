@@ -9,8 +9,8 @@ import (
 	"time"
 
 	"ursula/control/stores/moving"
-	"ursula/core/cold"
 	"ursula/core/cold/manifest"
+	"ursula/core/cold/rootcheck"
 	"ursula/core/objstore"
 	"ursula/core/objstore/dirstore"
 	"ursula/core/storage/vfs/faultfs"
@@ -34,7 +34,7 @@ func (emptyListing) List(context.Context, string) iter.Seq2[objstore.Object, err
 	return func(func(objstore.Object, error) bool) {}
 }
 
-func TestRootCheckerFindsObjectsDuringAMove(t *testing.T) {
+func TestARootCheckFindsObjectsDuringAMove(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := newWorld(t)
 		w.create("v1/a", marker)
@@ -53,7 +53,9 @@ func TestRootCheckerFindsObjectsDuringAMove(t *testing.T) {
 		both := &countedStats{Store: moving.New(moving.Options{Current: present, Former: w.store, Backups: manifest.BackupsPrefix})}
 		check := func(b objstore.Store, want ...string) {
 			t.Helper()
-			if missing, err := cold.NewRootChecker(b).Missing(t.Context(), root); err != nil || !slices.Equal(missing, want) {
+			report, err := rootcheck.New(b).Check(t.Context(), root)
+			noError(t, err)
+			if missing, err := report.Unusable(); err != nil || !slices.Equal(missing, want) {
 				t.Errorf("%T: missing %v, %v; want %v", b, missing, err, want)
 			}
 		}

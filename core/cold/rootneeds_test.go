@@ -9,6 +9,7 @@ import (
 	"ursula/core/cold/deletion"
 	"ursula/core/cold/manifest"
 	"ursula/core/cold/objcheck"
+	"ursula/core/cold/rootcheck"
 	"ursula/core/objstore"
 )
 
@@ -19,7 +20,7 @@ func TestWhatARootNeeds(t *testing.T) {
 	for name, c := range map[string]struct {
 		table  error            // of reading the table, or nil
 		class  func(error) bool // accepts the error of ReadRootNeeds; nil if there is none
-		damage bool             // ReadNeeds and RootChecker report damage, and do not fail
+		damage bool             // ReadNeeds and rootcheck report damage, and do not fail
 		stops  bool             // the gate check fails, and so all deletions wait
 	}{
 		"intact":   {},
@@ -54,9 +55,14 @@ func TestWhatARootNeeds(t *testing.T) {
 				t.Errorf("ReadNeeds: %+v, %v", all, err)
 			}
 
-			missing, err := cold.NewRootChecker(store).Missing(ctx, &part.Root)
+			report, err := rootcheck.New(store).Check(ctx, &part.Root)
+			if (err != nil) != c.stops || !c.stops && !errors.Is(report.Unread, c.table) {
+				t.Errorf("Check: %+v, %v", report, err)
+			}
+			missing, unread := report.Unusable()
+			err = errors.Join(err, unread)
 			if fails && !errors.Is(err, c.table) || !fails && err != nil || slices.Contains(missing, table) != c.damage {
-				t.Errorf("RootChecker: %v, %v", missing, err)
+				t.Errorf("Unusable: %v, %v", missing, err)
 			}
 
 			request := deletion.Request{

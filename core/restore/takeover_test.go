@@ -13,9 +13,9 @@ import (
 	"testing/synctest"
 	"time"
 
-	"ursula/core/cold"
 	"ursula/core/cold/deletion"
 	"ursula/core/cold/manifest"
+	"ursula/core/cold/rootcheck"
 	"ursula/core/node"
 	"ursula/core/objstore"
 	"ursula/core/restore"
@@ -320,8 +320,8 @@ func TestTheReplacedStateKeepsTheObjectsOfADamagedRoot(t *testing.T) {
 				t.Errorf("the node lists %+v, %v", all, err)
 			}
 		})
-		if missing, err := cold.NewRootChecker(s).Missing(t.Context(), root); err != nil || missing != nil {
-			t.Errorf("the root has lost %v (%v)", missing, err)
+		if r, err := rootcheck.New(s).Check(t.Context(), root); err != nil || r.Unread != nil || r.Missing != nil {
+			t.Errorf("the root has lost %v (%v, %v)", r.Missing, r.Unread, err)
 		}
 	})
 }
