@@ -79,11 +79,6 @@ func (n *Node) probe(ctx context.Context, key string) (condition, error) {
 	return conditionAfter(objcheck.Exists(ctx, n.options.Objects, key))
 }
 
-// probeReadable is like probe, but fails for an archived object.
-func (n *Node) probeReadable(ctx context.Context, key string) (condition, error) {
-	return conditionAfter(objcheck.Probe(ctx, n.options.Objects, key))
-}
-
 // conditionAfter returns the result of a check, or its error if that allows no repair.
 func conditionAfter(err error) (condition, error) {
 	if c := objcheck.Of(err); c.Lost() || errors.Is(err, objstore.ErrNoCopyInReach) {

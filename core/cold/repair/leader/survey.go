@@ -7,24 +7,18 @@ import (
 	"slices"
 	"time"
 
-	"golang.org/x/sync/errgroup"
-
 	"ursula/core/cold"
 	"ursula/core/cold/coldobject"
 	"ursula/core/cold/manifest"
 	"ursula/core/cold/objcheck"
 	"ursula/core/cold/repair"
+	"ursula/core/cold/rootcheck"
 	"ursula/core/objstore"
 	"ursula/core/stream"
 )
 
-const (
-	// surveyLife is how long a node keeps a survey. A later page begins with a new one.
-	surveyLife = 10 * time.Minute
-
-	parallelProbes = 16
-	parallelChecks = 4
-)
+// surveyLife is how long a node keeps a survey. A later page begins with a new one.
+const surveyLife = 10 * time.Minute
 
 // survey has what a group lacked at one time, in about 200 bytes for each such object. It is
 // immutable, and kept only for the later pages of its query: the next survey starts from the list
@@ -239,10 +233,10 @@ func (v *surveyor) compare(ctx context.Context) error {
 			unlisted = append(unlisted, key)
 		}
 	}
-	if err := v.examine(ctx, unlisted, parallelProbes, v.probeReadable); err != nil {
+	if err := v.examine(ctx, unlisted, rootcheck.FirstByte); err != nil {
 		return err
 	}
-	return v.examine(ctx, suspects, parallelChecks, v.check)
+	return v.examine(ctx, suspects, rootcheck.Whole)
 }
 
 // list returns the sizes of the needed objects that the store lists, unless as archived.
@@ -269,32 +263,23 @@ func (v *surveyor) list(ctx context.Context) (map[string]int64, error) {
 	return listed, nil
 }
 
-func (v *surveyor) examine(ctx context.Context, keys []string, parallel int, read func(context.Context, string) (condition, error)) error {
-	conditions, failures := make([]condition, len(keys)), make([]error, len(keys))
-	all, running := errgroup.WithContext(ctx)
-	all.SetLimit(parallel)
-	for i := 0; i < len(keys) && running.Err() == nil; i++ {
-		all.Go(func() error {
-			conditions[i], failures[i] = read(running, keys[i])
-			if cannotCheck(failures[i]) {
-				return nil
-			}
-			return failures[i]
-		})
-	}
-	if err := errors.Join(all.Wait(), ctx.Err()); err != nil {
+// examine reads objects, and records those that fail.
+func (v *surveyor) examine(ctx context.Context, keys []string, depth rootcheck.Depth) error {
+	faults, err := rootcheck.Faults(ctx, v.options.Objects, keys, depth)
+	if err != nil {
 		return err
 	}
-	for i, key := range keys {
-		switch err := failures[i]; {
+	for _, fault := range faults {
+		key := fault.Key
+		switch c, err := conditionAfter(fault.Err); {
 		case objcheck.Of(err) == objcheck.Archived:
 			v.found.archived = append(v.found.archived, key)
 		case err != nil:
 			v.found.unchecked = append(v.found.unchecked, repair.UncheckedObject{Key: key, Reason: err.Error()})
-		case conditions[i] != intact:
+		default:
 			need := v.found.needs.Of(key)
 			o := repair.Object{Key: key, Size: v.sizes[key], Root: need.Root, Backups: need.Backups}
-			o.Damaged, o.Unreachable = conditions[i] == damaged, conditions[i] == unreachable
+			o.Damaged, o.Unreachable = c == damaged, c == unreachable
 			o.Hides = v.hiding[key]
 			v.found.lacking[key] = o
 		}
