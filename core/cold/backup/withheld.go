@@ -7,39 +7,28 @@ import (
 	"fmt"
 	"slices"
 
-	"golang.org/x/sync/errgroup"
-
 	"ursula/core/cold"
 	"ursula/core/cold/coldobject"
 	"ursula/core/cold/deletion"
 	"ursula/core/cold/manifest"
 	"ursula/core/cold/objcheck"
+	"ursula/core/cold/rootcheck"
 	"ursula/core/objstore"
 )
 
-const (
-	// maxProbes limits the data objects that are probed before the deletion of one backup, apart
-	// from those that nodes have reported. Each group has an equal share.
-	maxProbes    = 10_000
-	probesAtOnce = 16
-)
-
-// partNeeds is what one part of a backup needs.
-type partNeeds struct {
-	deletion.RootNeeds
-	unread error // why the tables could not be read; RootNeeds then has only Keys
-}
+// maxProbes limits the data objects that are probed before the deletion of one backup, apart from
+// those that nodes have reported. Each group has an equal share.
+const maxProbes = 10_000
 
 // readNeeds reads the parts of a backup, and their tables.
-func readNeeds(ctx context.Context, store objstore.Conditional, id manifest.BackupID) ([]partNeeds, error) {
+func readNeeds(ctx context.Context, store objstore.Conditional, id manifest.BackupID) ([]rootcheck.Needs, error) {
 	parts, err := manifest.ReadBackupParts(ctx, store, id)
 	if err != nil {
 		return nil, err
 	}
-	var all []partNeeds
+	var all []rootcheck.Needs
 	for _, part := range parts {
-		needs, unread := deletion.ReadRootNeeds(ctx, store, &part.Root)
-		all = append(all, partNeeds{needs, unread})
+		all = append(all, rootcheck.ReadNeeds(ctx, store, &part.Root))
 	}
 	return all, nil
 }
@@ -63,8 +52,8 @@ func (s *Scheduler) doubtfulKeys() []string {
 // rotation probes it again, even if it is no longer among the newest, until a successor clears it.
 func (s *Scheduler) noteObstacle(err error) {
 	var damage cold.Damage
-	if probe, ok := errors.AsType[*probeError](err); ok {
-		damage = cold.Damage{Key: probe.key, Index: true}
+	if fault, ok := errors.AsType[*rootcheck.Fault](err); ok {
+		damage = cold.Damage{Key: fault.Key, Index: true}
 	} else if table, ok := errors.AsType[*coldobject.CorruptionError](err); ok {
 		damage = cold.Damage{Key: table.Object, Anywhere: true}
 	} else {
@@ -111,10 +100,11 @@ func (m *Manager) checkObjects(ctx context.Context, id manifest.BackupID, report
 		return err
 	}
 	for _, part := range parts {
-		if part.unread != nil {
-			return part.unread
+		if part.Unread != nil {
+			return part.Unread
 		}
-		if err := probeAll(ctx, m.Store, onlyIn(part.RootNeeds, deletion.RootNeeds{}, reported)); err != nil {
+		needed := onlyIn(part.RootNeeds, deletion.RootNeeds{}, reported)
+		if err := rootcheck.Require(ctx, m.Store, needed, rootcheck.Footer); err != nil {
 			return err
 		}
 	}
@@ -129,7 +119,7 @@ func (m *Manager) checkObjects(ctx context.Context, id manifest.BackupID, report
 type successor struct {
 	id        manifest.BackupID
 	store     objstore.Conditional
-	parts     []partNeeds
+	parts     []rootcheck.Needs
 	reported  []string        // see Scheduler.doubtfulKeys
 	delivered map[string]bool // the keys that have passed a probe
 }
@@ -147,7 +137,7 @@ func (s *Scheduler) readSuccessor(ctx context.Context, id manifest.BackupID) (*s
 
 // clears reports whether an object has passed a probe, or the successor is known not to need it.
 func (n *successor) clears(key string) bool {
-	mayNeed := func(part partNeeds) bool { return part.unread != nil || part.Has(key) }
+	mayNeed := func(part rootcheck.Needs) bool { return part.Unread != nil || part.Has(key) }
 	return n.delivered[key] || !slices.ContainsFunc(n.parts, mayNeed)
 }
 
@@ -162,15 +152,15 @@ func (n *successor) checkReplaces(ctx context.Context, older manifest.BackupID) 
 	var keys []string
 	for _, part := range n.parts {
 		shared := olderNeeds[part.Group]
-		if part.unread != nil && !n.sharesWithheldTable(ctx, part, shared) {
-			return part.unread
+		if part.Unread != nil && !n.sharesWithheldTable(ctx, part, shared) {
+			return part.Unread
 		}
 		keys = append(keys, onlyIn(part.RootNeeds, shared, slices.Concat(n.reported, part.Keys))...)
 		keys = append(keys, newestOnlyIn(part.RootNeeds, shared, maxProbes/len(n.parts))...)
 	}
 	slices.Sort(keys)
 	keys = slices.DeleteFunc(slices.Compact(keys), func(key string) bool { return n.delivered[key] })
-	if err := probeAll(ctx, n.store, keys); err != nil {
+	if err := rootcheck.Require(ctx, n.store, keys, rootcheck.Footer); err != nil {
 		return err
 	}
 	for _, key := range keys {
@@ -181,8 +171,8 @@ func (n *successor) checkReplaces(ctx context.Context, older manifest.BackupID) 
 
 // sharesWithheldTable reports whether a part cannot be read because of a withheld object that an
 // older part needs too.
-func (n *successor) sharesWithheldTable(ctx context.Context, part partNeeds, older deletion.RootNeeds) bool {
-	if !objcheck.IsWithheld(part.unread) {
+func (n *successor) sharesWithheldTable(ctx context.Context, part rootcheck.Needs, older deletion.RootNeeds) bool {
+	if !objcheck.IsWithheld(part.Unread) {
 		return false
 	}
 	for _, key := range part.Keys {
@@ -214,32 +204,4 @@ func newestOnlyIn(needs, other deletion.RootNeeds, limit int) (found []string) {
 		}
 	}
 	return found
-}
-
-// probeError is the failure of an object's probe.
-type probeError struct {
-	key string
-	err error
-}
-
-func (e *probeError) Error() string { return e.err.Error() }
-func (e *probeError) Unwrap() error { return e.err }
-
-// probeAll reads the footer of each object. It stops at the first that is truncated, or that the
-// store does not deliver.
-func probeAll(ctx context.Context, store objstore.Store, keys []string) error {
-	probes, probing := errgroup.WithContext(ctx)
-	probes.SetLimit(probesAtOnce)
-	for _, key := range keys {
-		if probing.Err() != nil {
-			break
-		}
-		probes.Go(func() error {
-			if err := objcheck.Footer(ctx, store, key); err != nil {
-				return &probeError{key, err}
-			}
-			return nil
-		})
-	}
-	return errors.Join(probes.Wait(), ctx.Err())
 }
