@@ -157,9 +157,12 @@ func Whole(ctx context.Context, store objstore.Store, key string) (offset, lengt
 	for _, e := range index.Entries() {
 		size = max(size, e.Offset+e.To-e.From)
 	}
+	id, _ := coldobject.ParseAnyKey(key)
+	source := objstore.Source{Store: store, Key: key}
+	blocks, buffer := coldobject.NewReader(), make([]byte, coldobject.Space(0, min(size, step)))
 	for ; offset < size; offset += step {
 		length = min(size-offset, step)
-		if err := Range(ctx, store, key, offset, length); err != nil {
+		if _, err := blocks.Read(objstore.Direct(ctx), source, id, offset, length, buffer); err != nil {
 			return offset, length, err
 		}
 	}
