@@ -193,6 +193,7 @@ func (c *monthsCluster) start(index int, settings memberSettings) {
 			Members:  c.reports,
 			// Suspected stays nil, because the auditor does not run throughout.
 			Report: m.auditor.Report,
+			Record: m.auditor.Record,
 		}
 		m.running.Go(func() { m.scheduler.Run(m.ctx) })
 	}

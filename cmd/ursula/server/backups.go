@@ -30,6 +30,8 @@ func (s *storage) startBackups(status func() placement.Status) func() placement.
 		Log:       s.log,
 		Suspected: func() bool { return s.suspectsDamage(status) },
 		Report:    s.stores.Auditor.Report,
+		Record:    s.stores.Auditor.Record,
+		Pacer:     s.pacer,
 	}
 	if s.config.Cluster.Enabled() {
 		scheduler.Self = s.config.Cluster.NodeID

@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"ursula/core/base/backoff"
+	"ursula/core/base/pacer"
 	"ursula/core/cold"
 	"ursula/core/cold/manifest"
 	"ursula/core/replication/forward"
@@ -79,10 +80,16 @@ type Scheduler struct {
 	// Report tells this node's auditor of damage. Both must not block, and may be nil.
 	Suspected func() bool
 	Report    func(cold.Damage)
+	// Record adds proven damage to the list. It may be nil, and so may Pacer.
+	Record func(context.Context, []cold.DamageNote) error
+	Pacer  *pacer.Pacer
 
 	// Only Run uses these.
 	inspection inspection // the last one
 	obstacles  []string   // keys of the objects that hold up rotation; see noteObstacle
+
+	verifications map[handover]*verification // only Run uses the map
+	verifying     chan struct{}              // semaphore for their attempts
 
 	// These are readings of the monotonic clock, and only Run uses them.
 	awaitsReports time.Time // until when; see firstReportsWithin
@@ -122,6 +129,8 @@ func (s *Scheduler) Run(ctx context.Context) {
 	s.mu.Lock()
 	s.started, s.counted = time.Now(), time.Now()
 	s.mu.Unlock()
+	s.verifications, s.verifying = make(map[handover]*verification), make(chan struct{}, 1)
+	defer s.keepVerifications(nil)
 	polls := backoff.Backoff{First: firstPoll, Longest: min(s.tick(), time.Minute)}
 	var version uint64
 	var warned time.Time
@@ -194,8 +203,10 @@ func (s *Scheduler) follow(ctx context.Context, r *record) (stored bool, _ error
 	s.noteSuspects()
 	if !s.Leads() {
 		s.obstacles = nil
+		s.keepVerifications(nil)
 		return false, nil
 	}
+	s.noteVerified()
 	stored, failed := s.step(ctx, r, schedules, err == nil && !s.awaitsAuditors())
 	if errors.Is(err, errMembersUnknown) || errors.Is(err, stream.ErrMetadataConflict) {
 		err = nil // both are usual at a start
@@ -341,6 +352,7 @@ func (s *Scheduler) prune(ctx context.Context, r *record, schedules retention) (
 	mostReplaced := schedules.surplus(r.Backups, inState(r.Backups, stateComplete))
 	if len(mostReplaced) == 0 && !schedules.full(r.Backups) {
 		s.obstacles = nil
+		s.keepVerifications(nil)
 		return false, nil
 	}
 	s.pruned = time.Now()
@@ -379,12 +391,15 @@ func (s *Scheduler) intact(ctx context.Context, r *record, all []Status) (intact
 	return intact, unread
 }
 
-// removeSurplus deletes those of the surplus backups that the newest intact one replaces; see
-// successor. The error is about the first that stays.
+// removeSurplus deletes those of the surplus backups that the newest intact one replaces (see
+// successor), and whose handover is verified. The error is about the first that stays.
 //
 // It deletes each backup before it checks the next, because a step may have too little time to
 // check them all.
 func (s *Scheduler) removeSurplus(ctx context.Context, r *record, all []Status, surplus, intact []attempt) error {
+	handovers := handoversOf(r.Backups, surplus, intact)
+	s.keepVerifications(handovers)
+	surplus = slices.DeleteFunc(surplus, func(a attempt) bool { return s.isVerifying(handovers[a.BackupID]) })
 	var newest *successor // without an intact backup, the surplus is a damaged one that makes room
 	if len(surplus) > 0 && len(intact) > 0 {
 		var err error
@@ -393,10 +408,14 @@ func (s *Scheduler) removeSurplus(ctx context.Context, r *record, all []Status, 
 		}
 	}
 	var failure error
+	deadline := time.Now().Add(verifiedWithin)
 	for _, a := range surplus {
 		var err error
 		if newest != nil {
-			err = s.checkReplaced(ctx, a.BackupID, newest)
+			err = s.checkReplaced(ctx, a.BackupID, newest, handovers[a.BackupID], deadline)
+		}
+		if errors.Is(err, errVerifying) {
+			continue
 		}
 		if err == nil {
 			err = s.remove(ctx, all, a.BackupID)
@@ -414,24 +433,41 @@ func (s *Scheduler) removeSurplus(ctx context.Context, r *record, all []Status, 
 	return failure
 }
 
-// checkReplaced returns an error unless newest replaces an older backup.
-func (s *Scheduler) checkReplaced(ctx context.Context, older manifest.BackupID, newest *successor) error {
+// checkReplaced returns an error unless newest replaces an older backup, and its handover is
+// verified. h is zero for a damaged attempt that no intact backup follows.
+func (s *Scheduler) checkReplaced(
+	ctx context.Context, older manifest.BackupID, newest *successor, h handover, deadline time.Time,
+) error {
 	if err := newest.checkReplaces(ctx, older); err != nil {
 		s.noteObstacle(err)
 		return fmt.Errorf("%s is not deleted, because an object of %s cannot be read: %w",
 			older.Name, newest.id.Name, err)
 	}
-	// The reads may take minutes, in which a node may find damage, or an operator delete the newest
+	replacements := []manifest.BackupID{newest.id}
+	if h != (handover{}) {
+		if err := s.checkVerified(ctx, h, deadline); err != nil {
+			return fmt.Errorf("%s is not deleted, because %s is not verified: %w", older.Name, h.next.Name, err)
+		}
+		replacements = append(replacements, h.next)
+	}
+	// The reads may take minutes, in which a node may find damage, or an operator delete a newer
 	// backup.
 	if err := s.outwaitSuspects(ctx); err != nil {
 		return err
 	}
+	return s.checkComplete(ctx, older, replacements...)
+}
+
+// checkComplete returns an error unless the backups that replace an older one are still complete.
+func (s *Scheduler) checkComplete(ctx context.Context, older manifest.BackupID, replacements ...manifest.BackupID) error {
 	all, err := s.Manager.Backups(ctx)
 	if err != nil {
 		return err
 	}
-	if status, exists := find(all, newest.id); !exists || !status.Complete() {
-		return fmt.Errorf("%s is not deleted, because %s is no longer complete", older.Name, newest.id.Name)
+	for _, id := range replacements {
+		if status, exists := find(all, id); !exists || !status.Complete() {
+			return fmt.Errorf("%s is not deleted, because %s is no longer complete", older.Name, id.Name)
+		}
 	}
 	return nil
 }

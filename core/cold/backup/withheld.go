@@ -152,7 +152,7 @@ func (n *successor) checkReplaces(ctx context.Context, older manifest.BackupID) 
 	var keys []string
 	for _, part := range n.parts {
 		shared := olderNeeds[part.Group]
-		if part.Unread != nil && !n.sharesWithheldTable(ctx, part, shared) {
+		if part.Unread != nil && !sharesWithheldTable(ctx, n.store, part, shared) {
 			return part.Unread
 		}
 		keys = append(keys, onlyIn(part.RootNeeds, shared, slices.Concat(n.reported, part.Keys))...)
@@ -171,12 +171,12 @@ func (n *successor) checkReplaces(ctx context.Context, older manifest.BackupID) 
 
 // sharesWithheldTable reports whether a part cannot be read because of a withheld object that an
 // older part needs too.
-func (n *successor) sharesWithheldTable(ctx context.Context, part rootcheck.Needs, older deletion.RootNeeds) bool {
+func sharesWithheldTable(ctx context.Context, store objstore.Store, part rootcheck.Needs, older deletion.RootNeeds) bool {
 	if !objcheck.IsWithheld(part.Unread) {
 		return false
 	}
 	for _, key := range part.Keys {
-		if older.Has(key) && objcheck.IsWithheld(objcheck.Probe(ctx, n.store, key)) {
+		if older.Has(key) && objcheck.IsWithheld(objcheck.Probe(ctx, store, key)) {
 			return true
 		}
 	}
