@@ -170,18 +170,12 @@ func (*withheld) CheckedBackups(context.Context) ([]admin.Backup, error) {
 	}, nil
 }
 
-func TestBackupCommandsWarnOfTheLastReadableBackup(t *testing.T) {
+func TestBackupListNamesTheLastReadableBackup(t *testing.T) {
 	const advice = "warning: good is the newest backup that is known to be readable"
 	url := serveWithDeniedObject(t, &withheld{}, admin.StandalonePath)
 	out, warnings, err := shell(t, "backup", "list", "--admin", url)
 	if err != nil || strings.Count(out, "complete") != 3 || !strings.Contains(warnings, advice) ||
 		!strings.Contains(warnings, "backup new needs an archived or denied object: object x") {
 		t.Errorf("list: %v\n%s%s", err, out, warnings)
-	}
-	for name, warns := range map[string]bool{"good": true, "new": false, "old": false} {
-		_, progress, err := shell(t, "backup", "delete", name, "--yes", "--admin", url)
-		if err != nil || strings.HasPrefix(progress, advice) != warns {
-			t.Errorf("delete %s: %v\n%s", name, err, progress)
-		}
 	}
 }

@@ -76,7 +76,6 @@ func newDeleteBackup(c *connection) *cobra.Command {
 		if err != nil {
 			return err
 		}
-		warnIfLastReadable(cmd, client, args[0])
 		if err := confirm.Ask(cmd, "Deleting backup %s of the server at %s", args[0], c.target()); err != nil {
 			return err
 		}
@@ -123,29 +122,6 @@ func warnOfStores(cmd *cobra.Command, client *admin.Client) {
 	}
 	if len(used) > 1 {
 		cmd.PrintErrln("warning: the members use different stores: a backup that is made now can be restored only after the change of store has ended")
-	}
-}
-
-// adviceTimeout limits how long a warning delays a question. A node checks its backups for up to
-// ten seconds.
-const adviceTimeout = 15 * time.Second
-
-// warnIfLastReadable warns of the deletion of a backup that the newer ones cannot replace while
-// objects are archived or denied. Those are not lost, so a server does not refuse the deletion.
-// Like warnOfStores, it ignores errors.
-func warnIfLastReadable(cmd *cobra.Command, client *admin.Client, name string) {
-	ctx, cancel := context.WithTimeout(cmd.Context(), adviceTimeout)
-	defer cancel()
-	status, _ := client.AnyStatus(ctx)
-	reports := func(m placement.MemberStatus) bool {
-		return m.Health.ArchivedObjects.Count+m.Health.RefusedObjects.Count > 0
-	}
-	if !slices.ContainsFunc(status.Members, reports) {
-		return // the check would read all backups
-	}
-	all, _ := client.CheckedBackups(ctx)
-	if last, advice := lastReadable(all); last == name {
-		cmd.PrintErrln(advice)
 	}
 }
 

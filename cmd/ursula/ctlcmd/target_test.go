@@ -6,7 +6,6 @@ import (
 	"net/http/httptest"
 	"os"
 	"path/filepath"
-	"slices"
 	"strings"
 	"sync/atomic"
 	"testing"
@@ -16,14 +15,11 @@ import (
 	"ursula/core/storage/vfs"
 )
 
-// counting starts a server that refuses every request, and counts them, except for the reads of the
-// given paths.
-func counting(t *testing.T, uncounted ...string) (url string, requests *atomic.Int32) {
+// counting starts a server that refuses every request, and counts them.
+func counting(t *testing.T) (url string, requests *atomic.Int32) {
 	requests = new(atomic.Int32)
 	server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-		if r.Method != http.MethodGet || !slices.Contains(uncounted, r.URL.Path) {
-			requests.Add(1)
-		}
+		requests.Add(1)
 		w.WriteHeader(http.StatusBadRequest)
 	}))
 	t.Cleanup(server.Close)
@@ -63,13 +59,9 @@ func TestDestructiveCommandsNameTheirTargetAndAsk(t *testing.T) {
 		"cluster replace 2=h:1 --admin":                "node 2",
 		"rollout run --timeout 1s --file PLAN --admin": "1 at",
 	} {
-		var uncounted []string
-		if strings.HasPrefix(args, "backup delete") {
-			uncounted = []string{"/v1/cluster"} // its warning comes before the question
-		}
 		// Each command gets its own server, because a request that an earlier one gave up on may
 		// arrive late.
-		url, requests := counting(t, uncounted...)
+		url, requests := counting(t)
 		args = strings.Replace(args, "PLAN", planFor(t, url), 1) + " " + url
 		out, err := onTerminal(t, "n\n", args)
 		if err == nil || requests.Load() > 0 || !strings.Contains(out, object) || !strings.Contains(out, url) || !strings.Contains(out, "[y/N]") {

@@ -60,6 +60,14 @@ func (s Status) intact() bool { return s.Complete() && s.Unchecked == "" }
 // missing from the object store. It is false for a backup that is being deleted.
 func (s Status) Damaged() bool { return s.Failed > 0 && s.Groups+s.Failed == s.Of && !s.Deleted }
 
+// countSavedParts corrects Groups for a saved backup. One leader writes all its parts, and the
+// others may note them a day later.
+func (s *Status) countSavedParts() {
+	if deletion.IsSaved(manifest.BackupID{Name: s.Name, Request: s.Request}) && !s.Deleted {
+		s.Groups = s.Of - s.Failed
+	}
+}
+
 // Groups gives access to the metadata entries of all groups in the cluster, including groups that
 // other nodes lead.
 type Groups interface {
@@ -164,11 +172,8 @@ func (m *Manager) CheckedBackups(ctx context.Context) ([]Status, error) {
 	}
 	var checks errgroup.Group
 	checks.SetLimit(checksAtOnce)
-	for i, s := range all {
-		if deletion.IsSaved(manifest.BackupID{Name: s.Name, Request: s.Request}) && !s.Deleted {
-			// One leader writes all parts, and the others may note them a day later.
-			all[i].Groups = s.Of - s.Failed
-		}
+	for i := range all {
+		all[i].countSavedParts()
 		if all[i].Complete() {
 			checks.Go(func() error { m.checkParts(ctx, &all[i], damage); return nil })
 		}
@@ -183,26 +188,31 @@ func (m *Manager) CheckedBackups(ctx context.Context) ([]Status, error) {
 
 // checkParts sets s.Damage or s.Unchecked, unless the store has all parts of the backup intact.
 func (m *Manager) checkParts(ctx context.Context, s *Status, damage []cold.DamageNote) {
+	var err error
+	s.Damage, err = m.damageOfParts(ctx, manifest.BackupID{Name: s.Name, Request: s.Request}, damage)
+	if err != nil {
+		s.Unchecked = err.Error()
+	}
+}
+
+// damageOfParts reads the parts of a backup, and returns its Status.Damage.
+func (m *Manager) damageOfParts(ctx context.Context, id manifest.BackupID, damage []cold.DamageNote) (string, error) {
 	store, err := manifest.ReadIdentity(ctx, m.Store)
 	if err != nil {
-		s.Unchecked = err.Error()
-		return
+		return "", err
 	}
-	verdict, err := complete.Judge(ctx, m.Store, store, manifest.BackupID{Name: s.Name, Request: s.Request})
+	verdict, err := complete.Judge(ctx, m.Store, store, id)
 	switch {
 	case err != nil:
+		return "", err
 	case verdict.Damaged != nil:
-		s.Damage = "damaged: " + verdict.Damaged.Error()
+		return "damaged: " + verdict.Damaged.Error(), nil
 	case verdict.Partial != nil:
-		s.Damage = "incomplete: some groups have no part in the current store"
+		return "incomplete: some groups have no part in the current store", nil
 	case verdict.Lacking != nil: // the notes of a saved backup record no damage
-		s.Damage = "damaged: it lacks " + verdict.Lacking.FirstMissing
-	default:
-		s.Damage, err = m.damageOf(ctx, verdict.Parts, damage)
+		return "damaged: it lacks " + verdict.Lacking.FirstMissing, nil
 	}
-	if err != nil {
-		s.Unchecked = err.Error()
-	}
+	return m.damageOf(ctx, verdict.Parts, damage)
 }
 
 // summarize combines the groups' notes of one backup into its Status. The notes show only the

@@ -23,10 +23,15 @@ func (m *Manager) DeleteBackup(ctx context.Context, name string) error {
 	return m.deleteIf(ctx, name, func(context.Context, string) error { return nil })
 }
 
-// DeleteUnlessLastCopy is like DeleteBackup, but first calls CheckDeletion. No other backup is
-// deleted in between.
+// DeleteUnlessLastCopy is like DeleteBackup, but first calls CheckDeletion, and also refuses the
+// last readable backup beside unreadable ones. No other backup is deleted in between.
 func (m *Manager) DeleteUnlessLastCopy(ctx context.Context, name string) error {
-	return m.deleteIf(ctx, name, m.CheckDeletion)
+	return m.deleteIf(ctx, name, func(ctx context.Context, name string) error {
+		if err := m.CheckDeletion(ctx, name); err != nil {
+			return err
+		}
+		return m.checkLastReadable(ctx, name)
+	})
 }
 
 func (m *Manager) deleteIf(ctx context.Context, name string, check func(context.Context, string) error) error {

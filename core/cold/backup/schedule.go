@@ -480,7 +480,8 @@ func (s *Scheduler) remove(ctx context.Context, all []Status, id manifest.Backup
 	if err := s.checkNoDamage(ctx); err != nil {
 		return err
 	}
-	if err := s.Manager.DeleteUnlessLastCopy(ctx, id.Name); err != nil && !errors.Is(err, manifest.ErrNoBackup) {
+	// checkReplaced has asked more of the newer backups than DeleteUnlessLastCopy would.
+	if err := s.Manager.deleteIf(ctx, id.Name, s.Manager.CheckDeletion); err != nil && !errors.Is(err, manifest.ErrNoBackup) {
 		return fmt.Errorf("delete %s: %w", id.Name, err)
 	}
 	return nil

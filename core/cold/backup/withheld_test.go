@@ -183,7 +183,7 @@ func TestABackupThatIsDeletedDuringItsCheckReplacesNone(t *testing.T) {
 		c.want(2, 0, 1)
 		var newest string
 		c.change(func() { newest = c.created[1] })
-		if err := c.manager().DeleteUnlessLastCopy(t.Context(), newest); err != nil {
+		if err := c.manager().DeleteUnlessLastCopy(c.t.Context(), newest); err != nil {
 			t.Fatal(err)
 		}
 		time.Sleep(interval / 4)
