@@ -22,6 +22,7 @@ const (
 // inspection is a search of the store for the newest scheduled backup that is intact.
 type inspection struct {
 	of      manifest.BackupID // the newest complete backup in the record at that time
+	found   manifest.BackupID // its result, or zero
 	next    time.Time         // when to repeat it, by the monotonic clock
 	decided bool              // this or an earlier one has had a result
 }
@@ -41,23 +42,27 @@ func (s *Scheduler) Overdue() (overdue bool, last time.Time) {
 	return s.elapsed(s.newest, s.MaxAge()), last
 }
 
-// inspect updates the result of Overdue. It reads the store after each new backup, and otherwise
-// once in a tick, but at most once a minute.
+// inspect updates the result of Overdue. It reads the store after each new backup, after the
+// deletion of the one that it has found, and otherwise once in a tick, but at most once a minute.
 func (s *Scheduler) inspect(ctx context.Context, r *record) {
 	candidates := inState(r.Backups, stateComplete)
 	var of manifest.BackupID
 	if len(candidates) > 0 {
 		of = candidates[len(candidates)-1].BackupID
 	}
-	if of == s.inspection.of && time.Now().Before(s.inspection.next) {
+	if of == s.inspection.of && time.Now().Before(s.inspection.next) && !s.isDeleted(ctx, s.inspection.found) {
 		return
 	}
-	newest, doubtful, err := s.newestIntact(ctx, candidates)
+	found, doubtful, err := s.newestIntact(ctx, candidates)
+	var newest int64
+	if found != (manifest.BackupID{}) {
+		newest = found.Time().Unix()
+	}
 	pause := max(s.tick(), time.Minute)
 	if doubtful || err != nil {
 		pause = min(pause, reinspectAfter)
 	}
-	s.inspection = inspection{of: of, next: time.Now().Add(pause), decided: s.inspection.decided || err == nil}
+	s.inspection = inspection{of: of, found: found, next: time.Now().Add(pause), decided: s.inspection.decided || err == nil}
 
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -68,23 +73,32 @@ func (s *Scheduler) inspect(ctx context.Context, r *record) {
 	}
 }
 
-// newestIntact returns when the newest intact one of the candidates was requested, in Unix seconds,
-// or 0. doubtful means that it has skipped one that it could not read. An error means that the
-// cluster or the store does not answer.
-func (s *Scheduler) newestIntact(ctx context.Context, candidates []attempt) (unix int64, doubtful bool, _ error) {
+// isDeleted reports whether the deletion of a backup is known to have begun. It does not read the
+// store.
+func (s *Scheduler) isDeleted(ctx context.Context, id manifest.BackupID) bool {
+	if id == (manifest.BackupID{}) {
+		return false
+	}
+	kept, err := s.Manager.Keeps(ctx, firstGroup, id)
+	return err == nil && !kept
+}
+
+// newestIntact returns the newest intact one of the candidates, or zero. doubtful means that it has
+// skipped one that it could not read. An error means that the cluster or the store does not answer.
+func (s *Scheduler) newestIntact(ctx context.Context, candidates []attempt) (none manifest.BackupID, doubtful bool, _ error) {
 	if len(candidates) == 0 {
-		return 0, false, nil
+		return none, false, nil
 	}
 	all, err := s.Manager.Backups(ctx)
 	if err != nil {
-		return 0, false, err
+		return none, false, err
 	}
 	damage, err := s.Manager.knownDamage(ctx)
 	if err != nil {
-		return 0, false, err
+		return none, false, err
 	}
 	if _, err := manifest.ReadIdentity(ctx, s.Manager.Store); err != nil && !errors.Is(err, objstore.ErrNotFound) {
-		return 0, false, err
+		return none, false, err
 	}
 	inspected := 0
 	for _, a := range slices.Backward(candidates) {
@@ -99,7 +113,7 @@ func (s *Scheduler) newestIntact(ctx context.Context, candidates []attempt) (uni
 			}
 		}
 		if status.intact() {
-			return a.Time().Unix(), doubtful, nil
+			return a.BackupID, doubtful, nil
 		}
 		doubtful = doubtful || status.Unchecked != ""
 		inspected++
@@ -107,5 +121,5 @@ func (s *Scheduler) newestIntact(ctx context.Context, candidates []attempt) (uni
 			break
 		}
 	}
-	return 0, doubtful, nil
+	return none, doubtful, nil
 }

@@ -524,3 +524,20 @@ func TestTheRecordOfTheScheduleIsReadOnlyInAKnownFormat(t *testing.T) {
 		})
 	}
 }
+
+func TestTheDeletionOfTheOnlyBackupIsNoticedAtTheNextPoll(t *testing.T) {
+	inCluster(t, func(c *cluster) {
+		s := c.scheduler(0)
+		s.Interval = 24 * time.Hour
+		c.run(s)
+		time.Sleep(10 * time.Minute)
+		c.wantOverdue(s, false)
+		var only string
+		c.change(func() { only = c.created[0] })
+		if err := c.manager().DeleteUnlessLastCopy(c.t.Context(), only); err != nil {
+			t.Fatal(err)
+		}
+		time.Sleep(75 * time.Second) // the longest pause between polls, with its jitter
+		c.wantOverdue(s, true)
+	})
+}
