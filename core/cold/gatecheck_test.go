@@ -361,6 +361,33 @@ func TestGateTakesNoDeletedBackupForDamaged(t *testing.T) {
 	})
 }
 
+func TestGateTellsAChildsLostPartFromAnAncestorsDeletedOne(t *testing.T) {
+	inWorlds(t, []string{"deleted", "lost"}, func(t *testing.T, w *world, variant string) {
+		defer w.beat(t)()
+		w.stored(t, "v1/a")
+		var want int64
+		if variant == "deleted" { // only in the parent of a younger child
+			w.backUp("b")
+			pass(time.Minute)
+			note := w.group.Backups()[0]
+			note.Gone = true
+			w.split(w.group, true)
+			w.backUpAs(note)
+		} else {
+			w.split(w.group, true)
+			pass(time.Minute)
+			w.backUp("b")
+			pass(time.Minute)
+			w.takeAway(t, manifest.BackupKey(w.group.Backups()[0].BackupID, 1))
+			want = 1
+		}
+		pass(3 * testGrace)
+		if s := w.flusher.Stats(); int64(s.DamagedBackups) != want {
+			t.Errorf("%+v", s)
+		}
+	})
+}
+
 // longListing takes a second for each object.
 type longListing struct{ objstore.Store }
 

@@ -14,6 +14,7 @@ import (
 	"ursula/core/cold/manifest"
 	"ursula/core/cold/objcheck"
 	"ursula/core/objstore"
+	"ursula/core/stream"
 )
 
 type partID struct {
@@ -102,7 +103,8 @@ func listParts(ctx context.Context, store objstore.Store) (map[manifest.BackupID
 
 // lacksPart reports whether the group has certainly written a part that is not among those of the
 // given groups. A group that was split off later has the bound of an ancestor's part, or 1 from a
-// restore.
+// restore. A deletion may have removed that part already. So while a group with a lower number has
+// no part, only a parent's part that names this group is proof.
 func (i *gateCheck) lacksPart(ctx context.Context, id manifest.BackupID, groups []uint32) bool {
 	if i.predating[id] || i.request.Backups[id] == 1 || slices.Contains(groups, i.request.Group) {
 		return false
@@ -110,14 +112,20 @@ func (i *gateCheck) lacksPart(ctx context.Context, id manifest.BackupID, groups 
 	if int(i.request.Group) < i.Identity.Groups {
 		return true
 	}
+	isSelf := func(child stream.MovedSlots) bool { return child.Group == i.request.Group }
+	named, lower := false, make(map[uint32]bool)
 	for _, group := range groups {
 		part, err := manifest.ReadBackup(ctx, i.Documents, id, group)
 		if err != nil || part.To == i.request.Backups[id] {
 			i.predating[id] = err == nil
 			return false
 		}
+		named = named || slices.ContainsFunc(complete.Children(&part.Root), isSelf)
+		if group < i.request.Group {
+			lower[group] = true
+		}
 	}
-	return true
+	return named || len(lower) == int(i.request.Group)
 }
 
 // readBackup collects the vetoes of a backup with parts of the given groups, and checks this
