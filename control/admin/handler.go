@@ -58,16 +58,16 @@ type Options struct {
 	Digest func(ctx context.Context, group uint32, from uint64, timeout time.Duration) (Digest, error)
 	// Damage returns the cluster's list of damage (see audit.List). It may be nil.
 	Damage func(ctx context.Context) ([]cold.DamageNote, error)
-	// CheckSizes has the members heal their copies of a wrong size, and returns those that remain.
-	// It may be nil.
-	CheckSizes func(ctx context.Context) ([]repair.Checked, error)
-	Log        *slog.Logger // logger for server errors; nil discards
+	// CheckCopies is repair.Cluster.Check. It may be nil.
+	CheckCopies func(ctx context.Context, c repair.Check) ([]repair.Checked, error)
+	Log         *slog.Logger // logger for server errors; nil discards
 }
 
 type handler struct {
 	cluster   Cluster
 	backups   Backups
 	digesting iolock.Mutex // held while a digest is computed
+	run       checksumRun
 	Options
 }
 
@@ -219,11 +219,9 @@ func (h *handler) add(w http.ResponseWriter, r *http.Request) error {
 }
 
 func (h *handler) remove(w http.ResponseWriter, r *http.Request) error {
-	if err := h.checkLastCopy(r, r.PathValue("id")); err != nil {
-		return err
-	}
-	return h.change(w, r, func(list membership.List, now time.Time) (membership.List, error) {
-		return list.Remove(r.PathValue("id"), now)
+	id := r.PathValue("id")
+	return h.changeUnlessLastCopy(w, r, id, func(list membership.List, now time.Time) (membership.List, error) {
+		return list.Remove(id, now)
 	})
 }
 
@@ -237,11 +235,11 @@ func (h *handler) replace(w http.ResponseWriter, r *http.Request) error {
 		body.ID = id
 	}
 	if body.ID != id { // a member whose disk is replaced has stopped
-		if err := h.checkLastCopy(r, id); err != nil {
-			return err
-		}
+		return h.changeUnlessLastCopy(w, r, id, func(list membership.List, now time.Time) (membership.List, error) {
+			return list.Replace(id, membership.Peer(body), now)
+		})
 	}
-	runs := body.ID == id && h.cluster.Runs(r.Context(), id)
+	runs := h.cluster.Runs(r.Context(), id)
 	return h.change(w, r, func(list membership.List, now time.Time) (membership.List, error) {
 		if m, _ := list.Find(id); runs && m.State == membership.Joining && m.Address == body.Address {
 			return list, nil // the replacement is already joining
@@ -413,6 +411,7 @@ var errorTable = problem.Table{
 	problem.On(ErrNoFormerStore, http.StatusNotFound, "no-such-store"),
 	problem.On(moving.ErrNeeded, http.StatusConflict, "store-needed"),
 	problem.On(audit.ErrLastCopy, http.StatusConflict, "last-good-copy"),
+	problem.On(errCheckingCopies, http.StatusConflict, codeCheckingCopies),
 	problem.On(membership.ErrInvalid, http.StatusBadRequest, "invalid-member"),
 	problem.On(membership.ErrUnknown, http.StatusNotFound, "no-such-member"),
 	problem.On(membership.ErrExists, http.StatusConflict, "member-exists"),

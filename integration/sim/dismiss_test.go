@@ -98,8 +98,7 @@ func TestARemovedNodeIsUnreadyAtOnce(t *testing.T) {
 				time.Sleep(dismissLimit) // a slow start may have had a round of dismissal
 				stays, removed := s.Nodes()[0], s.Nodes()[nodes-1]
 				kept, dismissed := s.listen(stays), s.listen(removed)
-				list, err := s.Admin(stays).Remove(context.Background(), removed.ID)
-				s.must(err)
+				list := s.afterChecksums(func(ctx context.Context) (uint64, error) { return s.Admin(stays).Remove(ctx, removed.ID) })
 				s.must(s.Await(admin.Left(removed.ID, list), stays))
 				s.by(time.Now().Add(time.Second), func() error { return s.probe("/readyz", 503, "not ready: the other members refuse", removed) })
 				s.must(s.probe("/readyz", 200, "ready", s.others(removed)...))
@@ -114,6 +113,19 @@ func TestARemovedNodeIsUnreadyAtOnce(t *testing.T) {
 			})
 		})
 	}
+}
+
+// afterChecksums repeats a change of members while they verify their copies, and returns the
+// version of the member list.
+func (s *scene) afterChecksums(change func(context.Context) (uint64, error)) uint64 {
+	for range 10 {
+		if list, err := change(context.Background()); !admin.ChecksCopies(err) {
+			s.must(err)
+			return list
+		}
+	}
+	s.must(errors.New("the members do not finish verifying their copies"))
+	return 0
 }
 
 // unavailableWithin returns nil if a server answers a request with status 503 in time.

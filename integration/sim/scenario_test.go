@@ -504,15 +504,15 @@ func TestANodeReportsItsOwnRemoval(t *testing.T) {
 	play(t, p, func(s *scene) {
 		s.must(s.AwaitHealthy())
 		removed, replaced, successor := s.Nodes()[4], s.Nodes()[3], s.AddNode()
-		list, err := s.Admin(removed).Remove(context.Background(), removed.ID)
-		s.must(err)
+		list := s.afterChecksums(func(ctx context.Context) (uint64, error) { return s.Admin(removed).Remove(ctx, removed.ID) })
 		s.must(s.Await(admin.Left(removed.ID, list), removed))
 		s.must(s.Await(admin.Left(removed.ID, list), s.Nodes()[0]))
 
 		successor.SetPeers(s.Nodes()[0], successor)
 		successor.Start()
-		list, err = s.Admin(replaced).Replace(context.Background(), replaced.ID, successor.Peer())
-		s.must(err)
+		list = s.afterChecksums(func(ctx context.Context) (uint64, error) {
+			return s.Admin(replaced).Replace(ctx, replaced.ID, successor.Peer())
+		})
 		s.must(s.Await(admin.Left(replaced.ID, list), replaced))
 		s.must(s.Await(admin.Replaced(replaced.ID, successor.ID, list), successor))
 	})

@@ -9,6 +9,7 @@ import (
 	"strconv"
 	"strings"
 	"text/tabwriter"
+	"time"
 
 	"github.com/spf13/cobra"
 
@@ -18,6 +19,7 @@ import (
 	"ursula/control/admin"
 	"ursula/control/membership"
 	"ursula/control/placement"
+	"ursula/core/base/backoff"
 )
 
 func newCluster(c *connection) *cobra.Command {
@@ -57,7 +59,7 @@ func (c *connection) command(use, short string, args cobra.PositionalArgs, read 
 				return err
 			}
 		}
-		list, err := change.request(cmd.Context(), client)
+		list, err := submit(cmd, client, change, wait.timeout)
 		if err != nil {
 			return err
 		}
@@ -68,6 +70,30 @@ func (c *connection) command(use, short string, args cobra.PositionalArgs, read 
 	}
 	wait.add(cmd)
 	return cmd
+}
+
+// progressEvery is how often submit prints the progress of the members.
+const progressEvery = 30 * time.Second
+
+// submit requests a change, and repeats that while the members verify their copies. It does so with
+// --no-wait too, because the change has not begun.
+func submit(cmd *cobra.Command, client *admin.Client, c change, timeout time.Duration) (list uint64, err error) {
+	var said time.Time
+	for began := time.Now(); ; {
+		if list, err = c.request(cmd.Context(), client); !admin.ChecksCopies(err) {
+			return list, err
+		}
+		if time.Since(began) >= timeout {
+			return 0, fmt.Errorf("nothing is changed after %v; repeat the command within ten minutes, or raise --timeout: %w", timeout, err)
+		}
+		if time.Since(said) >= progressEvery {
+			said = time.Now()
+			cmd.PrintErrln("progress:", err)
+		}
+		if err := backoff.Sleep(cmd.Context(), client.Pause); err != nil {
+			return 0, err
+		}
+	}
 }
 
 // awaitAtMember waits for the change that a version of the member list asks for. It fails at once
@@ -111,10 +137,10 @@ func (c *connection) stateCommand(use, short string, state membership.State, ask
 	})
 }
 
-// keepDirectory is the advice for a member that goes. The server's check of the other members'
-// copies does not read them.
-const keepDirectory = "if the cluster has no S3, the other nodes' copies may have damage that only a full read shows. " +
-	"Run ursula ctl cold repair before a node goes, and keep that node's data directory until the command has passed"
+// keepDirectory is the advice for a member that goes. The server has the other members' copies
+// verified only while that member runs.
+const keepDirectory = "if the cluster has no S3 and the node is not running, its disk may have the last good copy of some data. " +
+	"Keep its data directory until ursula ctl cold repair has passed"
 
 func newRemove(c *connection) *cobra.Command {
 	var acceptLoss bool

@@ -155,7 +155,7 @@ func (m *member) startLoops() error {
 
 	operations, o := m.Admin(m.node), m.adminOptions()
 	o.Secret, o.Stop, o.Digest = m.Secret.Get, m.quit, operations.Digest
-	o.Stalled, o.Damage, o.CheckSizes = m.watchdog.Unready, m.node.Cold().Damage, m.checkSizes
+	o.Stalled, o.Damage, o.CheckCopies = m.watchdog.Unready, m.node.Cold().Damage, m.checkCopies
 	m.routes.cluster.Set(admin.New(operations, o))
 	return m.startFeed()
 }

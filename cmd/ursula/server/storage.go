@@ -182,13 +182,13 @@ func (s *storage) startRepairs(peers *repairs.Peers) admin.RepairMember {
 	return local
 }
 
-// checkSizes implements admin.Options.CheckSizes.
-func (s *storage) checkSizes(ctx context.Context) ([]repair.Checked, error) {
+// checkCopies implements admin.Options.CheckCopies.
+func (s *storage) checkCopies(ctx context.Context, c repair.Check) ([]repair.Checked, error) {
 	router := s.repairs.Load()
 	if router == nil {
 		return nil, errors.New("the node is starting")
 	}
-	return router.Check(ctx, repair.Check{})
+	return router.Check(ctx, c)
 }
 
 // fitVolume reduces the configured sizes if the data directory's volume is small, and settles the

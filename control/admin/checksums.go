@@ -1,0 +1,142 @@
+package admin
+
+import (
+	"cmp"
+	"context"
+	"crypto/rand"
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+	"sync"
+	"time"
+
+	"ursula/control/membership"
+	"ursula/control/placement"
+	"ursula/core/base/backoff"
+	"ursula/core/cold"
+	"ursula/core/cold/repair"
+)
+
+const (
+	// checksumsWithin is how long a request waits for the members to read their copies. They go on
+	// afterwards, and a repeated request takes up their progress.
+	checksumsWithin = 3 * time.Second
+	// runLife is how long a run counts after the last request that found it unfinished.
+	runLife = 10 * time.Minute
+
+	codeCheckingCopies = "checking-copies"
+)
+
+var errCheckingCopies = errors.New("the member can go only after the others have verified their copies")
+
+// ChecksCopies reports whether err is a node's answer that it lets a member go only after the
+// others have verified their copies. Repeat the request at the same node within ten minutes.
+func ChecksCopies(err error) bool {
+	p, ok := errors.AsType[*Problem](err)
+	return ok && p.Code == codeCheckingCopies
+}
+
+// checksumRun names the repair.Check that the repeated requests for one member's departure share.
+type checksumRun struct {
+	mu           sync.Mutex
+	member, name string
+	expires      time.Time
+}
+
+// nameFor returns the name of the current run, or of a new one.
+func (r *checksumRun) nameFor(member string) string {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	if r.member != member || !time.Now().Before(r.expires) {
+		r.member, r.name, r.expires = member, rand.Text(), time.Now().Add(runLife)
+	}
+	return r.name
+}
+
+// expireIn sets the remaining life of the current run.
+func (r *checksumRun) expireIn(d time.Duration) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	r.expires = time.Now().Add(d)
+}
+
+// checksums is what the members that stay have found in their own copies.
+type checksums struct {
+	// unneeded means that the member which goes has no copies on a disk.
+	unneeded bool
+	// verified has the members that have read all their copies, and named all that stay bad.
+	verified []string
+	bad      []cold.DamageNote
+	pending  []string // describes the members that may yet be verified
+	failed   []string // describes those that will not
+}
+
+// vouchesFor reports whether a member's copies are good, apart from those in bad.
+func (c checksums) vouchesFor(id string) bool { return c.unneeded || slices.Contains(c.verified, id) }
+
+// verifyCopies has the members read and heal their copies, while the one that goes can still
+// provide its own. It returns after checksumsWithin at the latest, plus one poll.
+func (h *handler) verifyCopies(ctx context.Context, goes string, members []placement.MemberStatus) (checksums, error) {
+	if h.CheckCopies == nil {
+		return checksums{unneeded: true}, nil
+	}
+	check, began := repair.Check{Run: h.run.nameFor(goes)}, time.Now()
+	polls := backoff.Backoff{First: 10 * time.Millisecond, Longest: 500 * time.Millisecond}
+	for {
+		answers, err := h.CheckCopies(ctx, check)
+		if err != nil {
+			return checksums{}, fmt.Errorf("verify the members' copies: %w", err)
+		}
+		c := summarizeChecksums(goes, members, answers)
+		if len(c.pending) == 0 || time.Since(began) >= checksumsWithin {
+			return c, nil
+		}
+		if err := backoff.Sleep(ctx, polls.Next()); err != nil {
+			return checksums{}, err
+		}
+	}
+}
+
+func summarizeChecksums(goes string, members []placement.MemberStatus, answers []repair.Checked) (c checksums) {
+	byNode := make(map[string]repair.Checked)
+	for _, a := range answers {
+		byNode[a.Node] = a
+	}
+	if _, hasCopies := byNode[goes]; !hasCopies {
+		return checksums{unneeded: true}
+	}
+	for _, m := range members {
+		if m.ID == goes || m.State == membership.Leaving {
+			continue
+		}
+		node := "node " + m.ID
+		switch a, answered := byNode[m.ID]; {
+		case !m.Reachable:
+			c.failed = append(c.failed, node+" does not answer")
+		case !answered:
+			c.failed = append(c.failed, node+" keeps no copies on its disk")
+		case m.State == membership.Joining: // it may not know yet which objects it lacks
+			c.failed = append(c.failed, node+" is still joining")
+		case a.Silent:
+			c.pending = append(c.pending, node+" does not answer")
+		case a.Error != "":
+			c.failed = append(c.failed, node+" cannot check its copies: "+a.Error)
+		case !a.Done:
+			c.pending = append(c.pending, fmt.Sprintf("%s has read %d of %d", node, a.Read, a.Of))
+		case len(a.Unhealed) >= repair.MaxSuspects:
+			c.failed = append(c.failed, node+" has more bad copies than it can name")
+		default:
+			c.verified = append(c.verified, m.ID)
+			for _, key := range a.Unhealed {
+				c.bad = append(c.bad, cold.DamageNote{Key: key, Anywhere: true, Member: m.ID})
+			}
+		}
+	}
+	return c
+}
+
+// describeMembers joins the descriptions of members.
+func describeMembers(members []string) string {
+	return cmp.Or(strings.Join(members, "; "), "no other member stays")
+}
