@@ -8,6 +8,7 @@ import (
 	"testing"
 	"testing/synctest"
 
+	"ursula/core/base/feature"
 	"ursula/core/cold"
 	"ursula/core/node/datadir"
 	"ursula/core/storage/vfs/faultfs"
@@ -213,4 +214,20 @@ func TestAnIdentityIsReadWhileItIsSettled(t *testing.T) {
 		t.Error(err)
 	}
 	all.Wait()
+}
+
+func TestAMembersDirectoryIsNotOpenedStandalone(t *testing.T) {
+	o := small(t, faultfs.New(), RaftWAL)
+	d, err := Claim(datadir.Options{FS: o.FS, Dir: o.Dir, NodeID: DefaultNodeID, Engine: o.Engine})
+	if err != nil {
+		t.Fatal(err)
+	}
+	if err := errors.Join(d.Form("one", o.Groups, []string{"1", "2", "3"}), d.RecordFeatureVersion(feature.Newest), d.Close()); err != nil {
+		t.Fatal(err)
+	}
+	for range 2 { // a refusal unlocks the directory
+		if _, err := Open(t.Context(), o); !errors.Is(err, datadir.ErrMismatch) || !strings.Contains(err.Error(), "--cluster-listen") {
+			t.Fatalf("got %v, want a refusal that names --cluster-listen", err)
+		}
+	}
 }

@@ -138,11 +138,8 @@ func claimStandalone(o *Options, seed *datadir.Seed) (*datadir.Directory, error)
 	if err != nil {
 		return nil, err
 	}
-	// A standalone start would record feature.Oldest without asking the other members. Their
-	// release could then not run this one any more.
-	if known := d.Identity(); known.Cluster != "" && known.FeatureVersion() < feature.Oldest {
-		return nil, errors.Join(fmt.Errorf("%w: it belongs to a member of cluster %s: start it with --cluster-listen and --peers",
-			datadir.ErrMismatch, known.Cluster), d.Close())
+	if err := d.Identity().CheckStandalone(); err != nil {
+		return nil, errors.Join(err, d.Close())
 	}
 	if d.Formed() {
 		return d, nil

@@ -112,6 +112,16 @@ func (id *NodeIdentity) checkOptions(o *Options) error {
 	return nil
 }
 
+// CheckStandalone returns ErrMismatch for a member's directory. Without the other members, its
+// groups would wait forever for a leader.
+func (id NodeIdentity) CheckStandalone() error {
+	if id.Cluster == "" {
+		return nil
+	}
+	return fmt.Errorf("%w: it belongs to a member of cluster %s: start it with --cluster-listen and --peers, "+
+		"or, if that cluster is lost, build a standalone node from it with ursula ctl recover", ErrMismatch, id.Cluster)
+}
+
 // IdentityPath returns the file with a directory's identity.
 func IdentityPath(dir string) string { return path.Join(dir, identityFile) }
 
