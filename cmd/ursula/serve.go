@@ -31,7 +31,8 @@ file that --config names. 'ursula config print' shows the effective settings.`,
 
   # The first of three nodes of a cluster
   ursula serve --data /var/lib/ursula --node-id 1 --cluster-listen 10.0.0.1:5437 \
-      --peers 1=10.0.0.1:5437,2=10.0.0.2:5437,3=10.0.0.3:5437`,
+      --peers 1=10.0.0.1:5437,2=10.0.0.2:5437,3=10.0.0.3:5437 \
+      --cluster-cert node1.crt --cluster-key node1.key --cluster-ca ca.crt`,
 		Args: usage.Args(cobra.NoArgs),
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			loaded, err := config.Load(cmd.Flags())
@@ -56,7 +57,8 @@ func newEdgeCommand(serve serveFunc) *cobra.Command {
 
 Every flag can also be an environment variable or a key of the TOML file, as for 'ursula serve'.`,
 		Example: `  ursula edge --nodes 10.0.0.1:5437,10.0.0.2:5437,10.0.0.3:5437 --cold s3://my-bucket/ursula \
-      --listen 0.0.0.0:4437 --auth tokens --auth-tokens tokens.toml`,
+      --listen 0.0.0.0:4437 --auth tokens --auth-tokens tokens.toml \
+      --cluster-cert edge.crt --cluster-key edge.key --cluster-ca ca.crt`,
 		Args: usage.Args(cobra.NoArgs),
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			loaded, err := config.Load(cmd.Flags())

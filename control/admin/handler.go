@@ -45,6 +45,8 @@ type Options struct {
 	Node    string
 	Version string // program version
 	Boot    string // boot id: unique to this process
+	// ClusterPort is reported in the status.
+	ClusterPort placement.PortAccess
 	// Secret returns the bearer token that changes require, or "" if it is not known yet.
 	Secret func() string
 	// Stalled describes the stall of the disk that has taken the node out of service, or returns
@@ -177,6 +179,7 @@ func readBody(w http.ResponseWriter, r *http.Request, limit int64) ([]byte, erro
 
 func (h *handler) status(w http.ResponseWriter, _ *http.Request) error {
 	s := h.cluster.Status()
+	s.ClusterPort = h.ClusterPort
 	// The status stops changing while the node waits to store a member list, so it may be older
 	// than the stall.
 	self := slices.IndexFunc(s.Members, func(m placement.MemberStatus) bool { return m.ID == h.Node })

@@ -21,6 +21,9 @@ func Warnings(s Status) []string {
 	if s.Drill {
 		warnings = append(warnings, DrillWarning)
 	}
+	if s.ClusterPort == placement.PortOpen {
+		warnings = append(warnings, "the cluster port has no certificates: everybody who reaches it may read and delete all streams (docs/operate/tls.md#turn-on-tls-between-servers)")
+	}
 	for _, m := range s.Members {
 		if cause := m.Health.DeletionsOverdue; m.Reachable && cause != "" {
 			warnings = append(warnings, fmt.Sprintf("objects are overdue for deletion on node %s, in %s", m.ID, cause))

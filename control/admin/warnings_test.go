@@ -69,3 +69,11 @@ func TestTheScheduleOfAMemberThatIsDownIsNamed(t *testing.T) {
 		t.Errorf("after the member's removal: %q", got)
 	}
 }
+
+func TestOnlyAnOpenClusterPortCausesAWarning(t *testing.T) {
+	for port, want := range map[placement.PortAccess]int{"": 0, placement.PortTLS: 0, placement.PortLoopback: 0, placement.PortOpen: 1} {
+		if got := admin.Warnings(admin.Status{ClusterPort: port}); len(got) != want {
+			t.Errorf("%q: got %q, want %d warnings", port, got, want)
+		}
+	}
+}

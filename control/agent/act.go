@@ -100,6 +100,9 @@ func (a *Agent) install(ctx context.Context, v View) error {
 }
 
 func (a *Agent) replaceFiles(v View, want Release) error {
+	if v.Refusal != "" {
+		return nil // v.Settings are not those of want
+	}
 	if err := a.Files.Install(want.Program, v.Settings); err != nil {
 		return err
 	}

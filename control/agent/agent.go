@@ -44,6 +44,9 @@ type Files interface {
 	// Install installs a fetched binary and the settings. If sha256 is "", the current binary
 	// stays.
 	Install(sha256 string, s Settings) error
+	// HasTLS reports whether the installed settings name a certificate for the cluster port. It
+	// returns false if none are installed.
+	HasTLS() (bool, error)
 	// Renew restarts the agent itself with the installed binary, if the agent is running a
 	// different binary. After a successful restart, the call never returns.
 	Renew() error

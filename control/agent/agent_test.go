@@ -28,6 +28,7 @@ func (*fakeMachine) Describe() (Directory, error)            { return Directory{
 func (*fakeMachine) Claim() error                            { return nil }
 func (*fakeMachine) Bootstrap(ClusterIdentity, Wanted) error { return nil }
 func (*fakeMachine) Secret() string                          { return "secret" }
+func (*fakeMachine) HasTLS() (bool, error)                   { return false, nil }
 func (*fakeMachine) Restart(context.Context) error           { return nil }
 
 func (m *fakeMachine) Start(context.Context) error {

@@ -45,7 +45,7 @@ type Step struct {
 // Decide returns the next step towards the desired state. Every step is idempotent, and safe to
 // interrupt.
 func Decide(v View) Step {
-	for _, decide := range []func(View) *Step{recovering, misplaced, occupied, join, changeMembers, release, run, awaitSettled, awaitRenewal} {
+	for _, decide := range []func(View) *Step{recovering, misplaced, occupied, join, changeMembers, release, run, refused, awaitSettled, awaitRenewal} {
 		if s := decide(v); s != nil {
 			return *s
 		}
@@ -87,6 +87,8 @@ func join(v View) *Step {
 		return &Step{Do: Claim, Why: "the data directory is new"}
 	case v.Identity == ClusterIdentity{} && !d.HasData && v.peerWithData() != "":
 		return wait("there is no identity.json; node %s creates it, which has streams", v.peerWithData())
+	case v.foundsOpenCluster():
+		return alarm("%v", errNoSecret)
 	case v.Identity == ClusterIdentity{}:
 		return &Step{Do: Identify, Why: "there is no identity.json"}
 	case d.Cluster != "":
@@ -195,6 +197,15 @@ func run(v View) *Step {
 		return &Step{Do: Start, Why: "the process is down"}
 	case Starting:
 		return wait("the process does not know its cluster yet")
+	}
+	return nil
+}
+
+// refused raises an alarm while the node keeps its binary and settings, because it could not serve
+// with the desired ones.
+func refused(v View) *Step {
+	if v.Refusal != "" {
+		return alarm("the node is not restarted: %s", v.Refusal)
 	}
 	return nil
 }

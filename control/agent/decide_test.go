@@ -93,7 +93,10 @@ func TestDecide(t *testing.T) {
 		{"identity.json was removed", settled, func(v *View) { v.Identity = ClusterIdentity{} }, Identify, "", false},
 
 		{"an empty disk", newcomer, func(v *View) { v.Directory = Directory{} }, Claim, "", false},
-		{"no cluster yet", newcomer, func(v *View) { v.Identity = ClusterIdentity{} }, Identify, "", false},
+		{"no cluster yet", newcomer, func(v *View) { v.Identity, v.Wanted.Secret = ClusterIdentity{}, "ca" }, Identify, "", false},
+		{"a new cluster needs a secret", newcomer, func(v *View) { v.Identity = ClusterIdentity{} }, Wait, "", true},
+		{"or the operator's certificates", newcomer, func(v *View) { v.Identity, v.Settings["cluster-cert"] = ClusterIdentity{}, "a.crt" }, Identify, "", false},
+		{"or the operator's consent", newcomer, func(v *View) { v.Identity, v.Settings["cluster-insecure"] = ClusterIdentity{}, "true" }, Identify, "", false},
 		{"identity.json was removed, and another node has streams", newcomer, func(v *View) {
 			v.Identity, v.Machines["a"] = ClusterIdentity{}, Machine{Disk: "disk-a", HasData: true}
 		}, Wait, "", false},
@@ -236,6 +239,13 @@ func TestDecide(t *testing.T) {
 			v.Lease.Holder = "a"
 			v.lose("c")
 		}, Replace, "c", false},
+		{"a refused program restarts no node", settled, func(v *View) { v.upgrade(); v.Refusal = "no" }, Wait, "", true},
+		{"and frees the lease", settled, func(v *View) { v.upgrade(); v.Refusal, v.Lease.Holder = "no", "a" }, Yield, "", false},
+		{"the node is still started", settled, func(v *View) { v.upgrade(); v.Refusal, v.Process = "no", Down }, Start, "", false},
+		{"and finishes an earlier rollout", settled, func(v *View) {
+			v.upgrade()
+			v.Refusal, v.Lease.Holder, v.Rolling, v.Process = "no", "a", true, Down
+		}, Roll, "", false},
 		{"other settings restart the node", settled, func(v *View) { v.Settings["groups"] = "6" }, Take, "", false},
 		{"another list of peers does not", settled, func(v *View) { v.Settings["peers"] = "d=10.0.0.4:5437" }, Idle, "", false},
 	} {

@@ -40,8 +40,12 @@ type View struct {
 	Unrenewed bool   // renewing the node's or the edges' certificates has just failed
 	// Installed is the binary and settings for the node's next start; zero if none were installed.
 	Installed Release
-	Running   Release // binary and settings that the process is known to run with
-	Rolling   bool    // this node has an unfinished graceful restart (a rollout.Plan)
+	// Refusal says why the desired binary and settings must not replace the installed ones, or is
+	// "".
+	Refusal      string
+	Running      Release // binary and settings that the process is known to run with
+	InstalledTLS bool    // the installed settings name a certificate for the cluster port
+	Rolling      bool    // this node has an unfinished graceful restart (a rollout.Plan)
 
 	Process Process
 	Status  admin.Status // set only when the process is Serving
@@ -121,7 +125,12 @@ func (v View) entry() (entry MemberEntry, known bool) {
 // Normally a node switches to a new binary only after all nodes have downloaded it. Otherwise one
 // failed download would leave the cluster half upgraded. The exception is a node that has nothing
 // installed or is in no cluster yet. It switches as soon as its own download is complete.
+//
+// After a Refusal, the node keeps what is installed.
 func (v View) release() Release {
+	if v.Refusal != "" {
+		return v.Installed
+	}
 	r := Release{Program: v.Installed.Program, Settings: v.Settings.sum()}
 	alone := v.Installed == Release{} || v.Directory.Cluster == ""
 	if lacking := v.missingProgram(); lacking == "" || alone && lacking != v.Node {
@@ -173,6 +182,9 @@ func (a *Agent) observe(ctx context.Context) (v View, err error) {
 	if v.Directory, err = a.Disk.Describe(); err != nil {
 		return v, err
 	}
+	if v.InstalledTLS, err = a.Files.HasTLS(); err != nil {
+		return v, err
+	}
 	a.shareWanted(v)
 	if err = a.observeLease(ctx, &v); err != nil {
 		return v, err
@@ -184,10 +196,14 @@ func (a *Agent) observe(ctx context.Context) (v View, err error) {
 	a.fetch(ctx, v.Wanted.Program)
 	a.refreshCertificates(ctx, &v)
 	v.Fetched, v.Installed, v.Running = a.state.Fetched, a.state.Installed, a.state.Running
-	if err = a.exchangeReports(ctx, &v); err == nil && v.mayBootstrap() {
+	if err = a.exchangeReports(ctx, &v); err != nil {
+		return v, err
+	}
+	if v.mayBootstrap() {
 		v.Store = a.storeUse(ctx, v.Settings)
 	}
-	return v, err
+	v.Refusal = a.refusal(ctx, v)
+	return v, nil
 }
 
 // shareWanted tells the node which nodes are wanted, unless its data directory is new, is being
@@ -196,7 +212,7 @@ func (a *Agent) shareWanted(v View) {
 	if v.Directory.Disk == "" || v.Journal.Stage != "" || v.foreign(Machine{Cluster: v.Directory.Cluster}) {
 		return
 	}
-	if err := wantedfile.Write(a.Data.FS, a.Data.Path, v.Wanted.staying()); err != nil {
+	if err := wantedfile.Write(a.Data.FS, a.Data.Path, v.Wanted.staying(), v.InstalledTLS); err != nil {
 		a.logProgress("cannot tell the node which nodes are wanted: %v", err)
 	}
 }

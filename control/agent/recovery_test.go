@@ -76,6 +76,7 @@ func newLostSite(t *testing.T, admin string) *lostSite {
 		Admin:      admin,
 		Disk:       s,
 		Service:    s,
+		Files:      new(fakeMachine),
 		FS:         files,
 		State:      t.TempDir(),
 		Data:       datadir.Dir{FS: files, Path: t.TempDir()},

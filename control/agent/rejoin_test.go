@@ -71,7 +71,9 @@ func TestDecideAroundARecovery(t *testing.T) {
 		{"identity.json was deleted, and the store has streams", newcomer, func(v *View) {
 			v.Identity, v.Store = ClusterIdentity{}, StoreHasData
 		}, Wait, true},
-		{"it has none: the founder is chosen first", newcomer, func(v *View) { v.Identity, v.Store = ClusterIdentity{}, StoreClaimed }, Identify, false},
+		{"it has none: the founder is chosen first", newcomer, func(v *View) {
+			v.Identity, v.Store, v.Wanted.Secret = ClusterIdentity{}, StoreClaimed, "ca"
+		}, Identify, false},
 		{"the founder clears it", newcomer, func(v *View) { v.Identity.Disk, v.Store = "disk-new", StoreClaimed }, Vacate, false},
 		{"the founder leaves streams alone", newcomer, func(v *View) { v.Identity.Disk, v.Store = "disk-new", StoreHasData }, Wait, true},
 		{"a restored directory continues in the store", newcomer, func(v *View) {

@@ -81,6 +81,9 @@ func (r Request) check(v View) error {
 	if _, named := v.Wanted.Nodes[v.Node]; !named || v.Wanted.Nodes[v.Node].Leaving {
 		return fmt.Errorf("cluster.json does not name node %s, or has it leave: run the command on another machine", v.Node)
 	}
+	if v.foundsOpenCluster() {
+		return errNoSecret
+	}
 	for _, id := range r.Without {
 		if _, named := v.Wanted.Nodes[id]; !named && id != v.Record.Pending.Node {
 			return fmt.Errorf("--without %s: cluster.json names no such node", id)

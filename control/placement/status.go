@@ -31,7 +31,19 @@ type Status struct {
 
 	// Absent has the nodes that the reporting node's agent wants, and that are not members.
 	Absent []string `json:"absent,omitempty"`
+	// ClusterPort describes the reporting node's cluster port. Release 0.10 does not report it.
+	ClusterPort PortAccess `json:"cluster_port,omitempty"`
 }
+
+// PortAccess says who can use a cluster port.
+type PortAccess string
+
+// The values of PortAccess.
+const (
+	PortTLS      PortAccess = "tls"      // servers with a certificate
+	PortLoopback PortAccess = "loopback" // the processes of one host
+	PortOpen     PortAccess = "open"     // everybody who reaches it
+)
 
 // MemberStatus summarizes a member's state across all groups.
 type MemberStatus struct {

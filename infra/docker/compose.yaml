@@ -26,6 +26,7 @@ x-settings: &settings
   URSULA_ADMIN_LISTEN: ":4438"
   URSULA_CLUSTER_LISTEN: ":5437"
   URSULA_INSECURE: "true"
+  URSULA_CLUSTER_INSECURE: "true"
   # Members are known by name, because a container can get another address at each start.
   URSULA_PEERS: 1=node1:5437,2=node2:5437,3=node3:5437
   URSULA_GROUPS: "3"

@@ -193,6 +193,8 @@ type Cluster struct {
 	Listen string   // host:port for the other nodes; empty: a standalone node
 	Peers  Peers    // the initial members, this node included
 	TLS    TLSFiles // empty: plain TCP
+	// Insecure allows plain TCP at an address that other hosts can reach.
+	Insecure bool
 
 	Replicas int    // replicas per group, if more members than that share a store
 	Zone     string // failure domain of this node; empty: it is not known

@@ -38,12 +38,12 @@ cors-origin = [
 func TestListsFromEverySource(t *testing.T) {
 	const want = "1=[::1]:1,2=b:2"
 	for _, text := range []string{want, " 2=b:2 , 1=[::1]:1, ", `["1=[::1]:1", '2=b:2']`} {
-		if got := mustLoad(t, "--cluster-listen=:1", "--peers", text).Config.Cluster.Peers; got != want {
+		if got := mustLoad(t, "--cluster-listen=localhost:1", "--peers", text).Config.Cluster.Peers; got != want {
 			t.Errorf("--peers %s gives %q", text, got)
 		}
 	}
 	t.Setenv("URSULA_ADMIN_HOSTS", `["a", "b"]`)
-	c := mustLoad(t, "--cluster-listen=:1", "--config", file(t, `peers = ["1=[::1]:1", "2=b:2"]`)).Config
+	c := mustLoad(t, "--cluster-listen=localhost:1", "--config", file(t, `peers = ["1=[::1]:1", "2=b:2"]`)).Config
 	if c.AdminHosts != "a,b" || c.Cluster.Peers != want {
 		t.Errorf("admin-hosts %q, peers %q", c.AdminHosts, c.Cluster.Peers)
 	}
@@ -117,8 +117,9 @@ func TestWarningsOfSettingsWithoutEffect(t *testing.T) {
 	for args, want := range map[string]string{
 		"--auth-audience=a":                        "auth-audience (flag --auth-audience) has no effect without auth jwt",
 		"--auth=tokens --auth-tokens=f --insecure": "clients must still authenticate",
-		"--zone=a":                                                "without cluster-listen",
-		"--cluster-listen=:1 --replicas=5":                        "without an s3:// store",
+		"--zone=a": "without cluster-listen",
+		"--cluster-listen=localhost:1 --replicas=5":               "without an s3:// store",
+		"--cluster-insecure":                                      "without cluster-listen",
 		"--cold-cache=1GB":                                        "without an s3:// store",
 		"--s3-region=r":                                           "without an s3:// store",
 		"--trace-sample=1":                                        "without otlp-endpoint",
@@ -130,8 +131,8 @@ func TestWarningsOfSettingsWithoutEffect(t *testing.T) {
 		"--cors-origin=https://*.com":                             "anybody can get a subdomain of com",
 		"--cors-origin=https://u:password@a.example":              `"https://u:xxxxx@a.example" allows no page`,
 		"--cors-origin=https://*.a.example,HTTPS://B.example:443": "",
-		"--cluster-listen=:1 --zone=a --replicas=5 --cold=s3://bucket --cold-cache=1GB --s3-region=r": "",
-		"--auth=tokens --auth-tokens=secret:tokens --s3-region=r":                                     "",
+		"--cluster-listen=localhost:1 --zone=a --replicas=5 --cold=s3://bucket --cold-cache=1GB --s3-region=r": "",
+		"--auth=tokens --auth-tokens=secret:tokens --s3-region=r":                                              "",
 	} {
 		got := mustLoad(t, strings.Fields(args)...).Warnings
 		if want == "" && len(got) > 0 || want != "" && (len(got) != 1 || !strings.Contains(got[0], want)) {

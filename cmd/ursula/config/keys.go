@@ -121,6 +121,8 @@ func groups() []group {
 				func(c *Config) value { return textOf(&c.Cluster.TLS.Key) }},
 			{"cluster-ca", "PEM certificates of the CA that signs the nodes' certificates",
 				func(c *Config) value { return textOf(&c.Cluster.TLS.CA) }},
+			{"cluster-insecure", "allow a cluster-listen that other hosts can reach without certificates; they can then use all streams and pose as members",
+				func(c *Config) value { return boolOf(&c.Cluster.Insecure) }},
 		}},
 		{"Object store", []key{
 			{"s3-endpoint", "URL of an S3-compatible service; empty: AWS",

@@ -74,6 +74,7 @@ func loadSources(flags *pflag.FlagSet) (Loaded, error) {
 		return Loaded{}, err
 	}
 	l.defaultDrainDelay()
+	l.keepAgentsPortOpen()
 	l.applyOTel(os.Environ())
 	l.Config.Cold.Local = l.Config.Cold.Local || emptyColdFlag(flags)
 	l.warnOfIneffective(from)

@@ -21,7 +21,7 @@ func (k key) onlyEdges() bool { return k.name == "nodes" || k.name == "stale-rea
 // subscriptions.
 func (k key) onlyNodes() bool {
 	return slices.Contains([]string{
-		"data", "engine", "groups", "node-id", "cluster-listen", "peers", "replicas", "zone", "replace-after", "hot-bytes", "flush-at", "evict-at", "reject-at",
+		"data", "engine", "groups", "node-id", "cluster-listen", "cluster-insecure", "peers", "replicas", "zone", "replace-after", "hot-bytes", "flush-at", "evict-at", "reject-at",
 		"cold-interval", "cold-grace", "erase-within", "cold-compress", "s3-kms-key", "segment-bytes", "journal-shards", "unfit-below", "fit-above", "expiry-grace",
 		"max-streams", "cache-streams", "allow-loopback-webhooks", "drill", "backup-interval", "backup-keep",
 	}, k.name)

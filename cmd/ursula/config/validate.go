@@ -320,7 +320,7 @@ func (c Config) validateCluster() error {
 	if c.Engine != setup.RaftWAL {
 		problems = append(problems, fmt.Errorf("engine: a member of a cluster must keep what it voted for: %s cannot", c.Engine))
 	}
-	problems = append(problems, address("cluster-listen", k.Listen))
+	problems = append(problems, address("cluster-listen", k.Listen), k.validatePort())
 	peers := k.Peers.Addresses()
 	if _, listed := peers[k.NodeID]; k.Peers != "" && !listed {
 		problems = append(problems, fmt.Errorf("peers: node %s itself is not among them", k.NodeID))

@@ -83,8 +83,10 @@ func (c Config) whyIneffective(name string) string {
 		return "with auth " + string(c.Access.Auth) + ": clients must still authenticate"
 	case is("trusted-scrapers") && c.Access.Policy == "":
 		return "without policy: everybody who reaches admin-listen may read the metrics"
-	case is("replicas", "zone", "replace-after", "cluster-cert", "cluster-key", "cluster-ca") && standalone:
+	case is("replicas", "zone", "replace-after", "cluster-cert", "cluster-key", "cluster-ca", "cluster-insecure") && standalone:
 		return "without cluster-listen"
+	case is("cluster-insecure") && c.Cluster.TLS.Cert != "":
+		return "with cluster-cert: servers must still have certificates"
 	case is("replicas", "replace-after", "cold-cache", "stale-reads") && !c.Cold.Store.Shared():
 		return "without an s3:// store in cold"
 	case strings.HasPrefix(name, "s3-") && !c.Cold.Store.Shared() && (is("s3-kms-key") || !c.hasRemoteFiles()):

@@ -156,6 +156,7 @@ func (m *member) startLoops() error {
 	operations, o := m.Admin(m.node), m.adminOptions()
 	o.Secret, o.Stop, o.Digest = m.Secret.Get, m.quit, operations.Digest
 	o.Stalled, o.Damage, o.CheckCopies = m.watchdog.Unready, m.node.Cold().Damage, m.checkCopies
+	o.ClusterPort = m.clusterPort()
 	m.routes.cluster.Set(admin.New(operations, o))
 	return m.startFeed()
 }
@@ -167,8 +168,22 @@ func (m *member) buildAPI() api {
 	proxied.Proxied = true
 	m.ports().Internal(m.Links.Service(rpc.ServiceControl), m.telemetry.Hop(control.New(m.subscriptions, proxied)))
 	a := m.newClusterAPI(m.Links, m.controlHop(m.Links).Or(control.New(m.subscriptions, options)))
-	a.console.Status = func() (placement.Status, bool) { return m.Reconciler().CurrentStatus(), true }
+	a.console.Status = func() (placement.Status, bool) {
+		status := m.Reconciler().CurrentStatus()
+		status.ClusterPort = m.clusterPort()
+		return status, true
+	}
 	return a
+}
+
+func (m *member) clusterPort() placement.PortAccess {
+	switch k := m.config.Cluster; {
+	case k.Open():
+		return placement.PortOpen
+	case tlsFiles(k.TLS) != nil:
+		return placement.PortTLS
+	}
+	return placement.PortLoopback
 }
 
 // awaitListen does not wait for the object store: a member needs its peers for that, and holds back

@@ -7,14 +7,17 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"io/fs"
 	"maps"
 	"os"
 	"path/filepath"
+	"regexp"
 	"slices"
 	"strings"
 	"syscall"
 
 	"ursula/control/agent"
+	"ursula/core/base/textfile"
 	"ursula/core/objstore"
 	"ursula/core/storage/vfs"
 )
@@ -97,6 +100,15 @@ func (f *Files) Install(sha256 string, s agent.Settings) error {
 	return vfs.ReplaceFile(vfs.OS{}, f.Settings, environment)
 }
 
+// HasTLS implements agent.Files.
+func (f *Files) HasTLS() (bool, error) {
+	text, err := textfile.ReadRaw(f.Settings)
+	if errors.Is(err, fs.ErrNotExist) {
+		return false, nil
+	}
+	return regexp.MustCompile(`(?m)^` + variable("cluster-cert") + `='[^']`).Match(text), err
+}
+
 // makeDir is vfs.MakeDir with a mode.
 func makeDir(dir string, mode os.FileMode) error {
 	if err := os.MkdirAll(dir, mode); err != nil {
@@ -133,10 +145,16 @@ func environment(s agent.Settings) ([]byte, error) {
 		if strings.ContainsAny(s[key], "'\n\x00") {
 			return nil, fmt.Errorf("setting %s: a quote or a new line cannot be written to an environment file", key)
 		}
-		name := "URSULA_" + strings.ToUpper(strings.ReplaceAll(key, "-", "_"))
-		fmt.Fprintf(&text, "%s='%s'\n", name, s[key])
+		fmt.Fprintf(&text, "%s='%s'\n", variable(key), s[key])
 	}
 	return []byte(text.String()), nil
+}
+
+const variablePrefix = "URSULA_"
+
+// variable returns the name of a setting in the environment.
+func variable(key string) string {
+	return variablePrefix + strings.ToUpper(strings.ReplaceAll(key, "-", "_"))
 }
 
 // Renew implements agent.Files. The process keeps its id.

@@ -1,6 +1,6 @@
 // Package wantedfile tells a node which nodes its cluster should have. The agent writes their ids
 // to the data directory, and the node follows that file. Unlike a setting, the file changes without
-// a restart.
+// a restart. The file also says whether the agent runs the node with certificates.
 package wantedfile
 
 import (
@@ -25,11 +25,28 @@ const (
 
 type content struct {
 	Nodes []string `json:"nodes"`
+	TLS   bool     `json:"tls,omitempty"`
 }
 
-// Write records the ids in a data directory, unless it has them already.
-func Write(files vfs.FS, dir string, ids []string) error {
-	text, err := json.Marshal(content{ids})
+func read(files vfs.FS, dir string) (c content, err error) {
+	text, err := vfs.ReadFile(files, filepath.Join(dir, name), maxFile)
+	if err == nil {
+		err = json.Unmarshal(text, &c)
+	}
+	return c, err
+}
+
+// WithoutTLS reports whether an agent manages the node of a data directory, and has given it no
+// certificates.
+func WithoutTLS(files vfs.FS, dir string) bool {
+	c, err := read(files, dir)
+	return err == nil && !c.TLS
+}
+
+// Write records the ids in a data directory, and whether its node has certificates, unless the file
+// says so already.
+func Write(files vfs.FS, dir string, ids []string, tls bool) error {
+	text, err := json.Marshal(content{ids, tls})
 	if err != nil {
 		return err
 	}
@@ -47,10 +64,8 @@ func Follow(ctx context.Context, files vfs.FS, dir string) func() []string {
 	last.Store(new(content))
 	go func() {
 		for {
-			var c content
-			text, err := vfs.ReadFile(files, filepath.Join(dir, name), maxFile)
 			// The agent rewrites a damaged file.
-			if errors.Is(err, fs.ErrNotExist) || err == nil && json.Unmarshal(text, &c) == nil {
+			if c, err := read(files, dir); err == nil || errors.Is(err, fs.ErrNotExist) {
 				last.Store(&c)
 			}
 			if backoff.Sleep(ctx, period) != nil {

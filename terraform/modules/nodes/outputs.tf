@@ -26,7 +26,7 @@ output "scheduled_backups" {
 output "settings" {
   description = "Settings for edges and the Lambda. They exclude node-only settings, and otlp-endpoint, because that collector runs on the nodes' machines."
   value = { for key, value in local.serve : key => value if !contains([
-    "otlp-endpoint", "data", "engine", "groups", "node-id", "cluster-listen", "peers", "replicas", "zone", "replace-after", "hot-bytes",
+    "otlp-endpoint", "data", "engine", "groups", "node-id", "cluster-listen", "cluster-insecure", "peers", "replicas", "zone", "replace-after", "hot-bytes",
     "flush-at", "evict-at", "reject-at", "cold-interval", "cold-grace", "erase-within", "cold-compress", "s3-kms-key", "segment-bytes", "unfit-below", "fit-above",
     "journal-shards", "expiry-grace", "max-streams", "cache-streams", "allow-loopback-webhooks", "drill", "backup-interval", "backup-keep",
   ], key) }
