@@ -67,13 +67,12 @@ func serve(ctx context.Context, cfg config.Config, log *slog.Logger, stdout io.W
 // all. A node keeps them with its data, and can start while the originals are unreadable or
 // invalid.
 func withFiles(ctx context.Context, cfg config.Config, log *slog.Logger, serve func(cfg config.Config, unusable func() []string) error) (err error) {
-	dir, store := filepath.Join(cfg.Data, "files"), cfg.Cold.Store
+	dir := filepath.Join(cfg.Data, copiesDir)
 	if cfg.Edge() {
 		dir = filepath.Join(os.TempDir(), "ursula-"+rand.Text())
 		defer func() { err = errors.Join(err, os.RemoveAll(dir)) }()
 	}
-	copies := remotefile.New(dir, s3.Options{Endpoint: store.Endpoint, Region: store.Region, PathStyle: store.PathStyle})
-	filecheck.Place(&cfg, copies)
+	copies := placeFiles(&cfg, dir)
 	if err := awaitFiles(ctx, copies, log); err != nil {
 		return err
 	}
@@ -85,7 +84,17 @@ func withFiles(ctx context.Context, cfg config.Config, log *slog.Logger, serve f
 	return copies.Explain(serve(cfg, copies.Unusable))
 }
 
+// placeFiles makes cfg name copies of its remote files in dir, which are yet to be fetched.
+func placeFiles(cfg *config.Config, dir string) *remotefile.Copies {
+	store := cfg.Cold.Store
+	copies := remotefile.New(dir, s3.Options{Endpoint: store.Endpoint, Region: store.Region, PathStyle: store.PathStyle})
+	filecheck.Place(cfg, copies)
+	return copies
+}
+
 const (
+	// copiesDir is where a node keeps the copies of remote files, in its data directory.
+	copiesDir = "files"
 	// filesPause is the time between two attempts to get the files before the start.
 	filesPause = 5 * time.Second
 	// filesTimeout is how long an attempt may take.

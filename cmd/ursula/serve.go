@@ -81,8 +81,8 @@ Every flag can also be an environment variable or a key of the TOML file, as for
 func newConfigCommand() *cobra.Command {
 	return usage.Group(&cobra.Command{
 		Use:   "config",
-		Short: "Show the configuration of the server",
-	}, newConfigPrintCommand())
+		Short: "Show or check the configuration of the server",
+	}, newConfigPrintCommand(), newConfigCheckCommand())
 }
 
 func newConfigPrintCommand() *cobra.Command {

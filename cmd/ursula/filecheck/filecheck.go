@@ -1,9 +1,10 @@
-// Package filecheck validates copies of the remote files in the settings, by the rules of a running
-// server.
+// Package filecheck validates the files that the settings name, and copies of the remote ones, by
+// the rules of a running server.
 package filecheck
 
 import (
 	"errors"
+	"fmt"
 
 	"ursula/cmd/ursula/config"
 	"ursula/core/base/textfile"
@@ -23,6 +24,23 @@ func Place(c *config.Config, copies *remotefile.Copies) {
 	copies.Check(urlKeys, c.Access.URLKey)
 	copies.Check(clientTLS, c.TLS.Cert, c.TLS.Key)
 	copies.Check(clusterTLS, c.Cluster.TLS.Cert, c.Cluster.TLS.Key, c.Cluster.TLS.CA)
+}
+
+// Certificates returns why clients or other servers would refuse a server with the TLS files of c.
+// The files must be local.
+func Certificates(c config.Config) error {
+	var problems []error
+	if pair := c.TLS; pair.Enabled() {
+		if err := clientTLS([]string{pair.Cert, pair.Key}); err != nil {
+			problems = append(problems, fmt.Errorf("tls-cert, tls-key: %w", err))
+		}
+	}
+	if files := c.Cluster.TLS; files.Cert != "" && (c.Cluster.Enabled() || c.Edge()) {
+		if err := clusterTLS([]string{files.Cert, files.Key, files.CA}); err != nil {
+			problems = append(problems, fmt.Errorf("cluster-cert, cluster-key, cluster-ca: %w", err))
+		}
+	}
+	return errors.Join(problems...)
 }
 
 func parses[T any](parse func([]byte) (T, error)) func([]string) error {
