@@ -41,6 +41,9 @@ type Files interface {
 	// Fetch downloads a binary without installing it, and checks that it runs on this machine. It
 	// does nothing if the binary is already present.
 	Fetch(ctx context.Context, p Program) error
+	// Check returns why a node would not start after Install with the same arguments. It changes
+	// nothing.
+	Check(ctx context.Context, sha256 string, s Settings) error
 	// Install installs a fetched binary and the settings. If sha256 is "", the current binary
 	// stays.
 	Install(sha256 string, s Settings) error
@@ -103,6 +106,7 @@ type Agent struct {
 	objects objects
 	state   state
 	lease   observedLease // the restart lease (see Lease) as last read
+	checked checkedRelease
 	alarm   atomic.Bool
 
 	halted       string    // id of the recovery attempt that the process was stopped for

@@ -22,9 +22,9 @@ func build(t *testing.T, name string) string {
 	return program(t, name, append(text, name...))
 }
 
-// broken is a program that says its version and cannot serve.
+// broken is a program that passes all checks and cannot serve.
 func broken(t *testing.T) string {
-	return program(t, "broken", []byte("#!/bin/sh\n[ \"$1\" = version ]\n"))
+	return program(t, "broken", []byte("#!/bin/sh\n[ \"$1\" != serve ]\n"))
 }
 
 func program(t *testing.T, name string, text []byte) string {
