@@ -200,6 +200,7 @@ func (a *Agent) runRollout(ctx context.Context, p rollout.Plan, save func(rollou
 	e := rollout.Executor{
 		Cluster: client, Nodes: process{rollout.Processes{Secret: a.Disk.Secret()}, a.Service}, Save: save,
 		Progress: func(progress string) { a.logProgress("rollout: %s", progress) }, Timeout: stepTimeout, Pause: a.Busy / 4,
+		ClusterInsecure: true, // the agent has checked the node's settings
 	}
 	return e.Run(ctx, p)
 }

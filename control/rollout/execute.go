@@ -46,6 +46,9 @@ type Executor struct {
 	// must exceed the time from a check to the stop. It may be 0 if the caller excludes other
 	// rollouts.
 	Turn time.Duration
+	// ClusterInsecure says that the nodes will start although their cluster ports have no
+	// certificates. The executor cannot see the environment of their next start.
+	ClusterInsecure bool
 }
 
 // StuckError reports a step that did not complete within Executor.Timeout, although its action was
@@ -64,8 +67,8 @@ func (e *StuckError) Error() string {
 
 // Run executes the remaining steps of the plan. It returns a *StuckError if a step times out, the
 // error of Save if that fails, or context.Cause(ctx) if ctx is canceled. It also fails if another
-// command removes a step's node, or reverses the step's drain or undrain, and it stops no node of a
-// cluster below feature.Oldest.
+// command removes a step's node, or reverses the step's drain or undrain, and it stops no node that
+// checkUpgrade refuses.
 func (e *Executor) Run(ctx context.Context, p Plan) error {
 	seen := sightings{}
 	for i := p.Next(); i >= 0; i = p.Next() {
@@ -107,7 +110,7 @@ func (e *Executor) step(ctx context.Context, p Plan, i int, seen sightings) erro
 		if s.ClusterErr == nil && seen.removed(s.Cluster, step.Node) {
 			return fmt.Errorf("rollout stopped: another command has removed node %s; the remaining nodes need a new plan", step.Node)
 		}
-		if err := s.Cluster.CheckFeatureVersion(); err != nil && step.Do.precedesExit() {
+		if err := e.checkUpgrade(s); err != nil && step.Do.precedesExit() {
 			return fmt.Errorf("rollout stopped before it restarts node %s: %w", step.Node, err)
 		}
 		if v.Done {
@@ -147,6 +150,14 @@ func (e *Executor) step(ctx context.Context, p Plan, i int, seen sightings) erro
 			return stuck(ctx, p, i, why)
 		}
 	}
+}
+
+// checkUpgrade returns an error if a node would not serve after a restart with this release.
+func (e *Executor) checkUpgrade(s Observation) error {
+	if err := s.Cluster.CheckFeatureVersion(); err != nil || e.ClusterInsecure {
+		return err
+	}
+	return checkClusterPort(s.Node)
 }
 
 // deniedByAll returns a node's refusal if all nodes refuse the caller. Fewer may only be starting,

@@ -7,8 +7,10 @@ import (
 	"fmt"
 	"io"
 	"io/fs"
+	"os"
 	"path/filepath"
 	"slices"
+	"strconv"
 	"strings"
 	"text/tabwriter"
 	"time"
@@ -120,9 +122,11 @@ func (r *rolloutFlags) executor(cmd *cobra.Command, p rollout.Plan) (*rollout.Ex
 	if cmd.Flags().Changed("admin") && !slices.ContainsFunc(r.admin, func(a string) bool { return slices.Contains(addresses, a) }) {
 		return nil, usage.Errorf("%s is not a plan for the nodes at %s: leave --admin out, or choose another --file", r.file, r.target())
 	}
+	insecure, _ := strconv.ParseBool(os.Getenv("URSULA_CLUSTER_INSECURE")) // invalid text is false
 	client, err := r.clientFor(addresses...)
 	return &rollout.Executor{
 		Cluster: client, Nodes: rollout.Processes{Secret: r.secret(addresses)}, Timeout: r.timeout, Pause: r.pause, Turn: pollsPerTurn * r.pause,
+		ClusterInsecure: insecure,
 	}, err
 }
 
