@@ -135,6 +135,11 @@ variable "settings" {
   }
 
   validation {
+    condition     = !contains(keys(var.settings), "shed-at")
+    error_message = "The setting shed-at was removed, and a node does not start with it. Rename it to evict-at."
+  }
+
+  validation {
     condition     = lookup(var.settings, "auth", "") != "jwt" || contains(keys(var.settings), "policy")
     error_message = "With auth = jwt, settings needs policy, or every user of the issuer could read and delete all streams."
   }

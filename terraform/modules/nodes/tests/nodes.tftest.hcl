@@ -166,6 +166,15 @@ run "an_issuer_without_a_policy" {
   expect_failures = [var.settings]
 }
 
+run "a_removed_setting" {
+  command = plan
+
+  variables {
+    settings = { "shed-at" = "0.6" }
+  }
+  expect_failures = [var.settings]
+}
+
 run "bad_inputs" {
   command = plan
 
