@@ -110,6 +110,12 @@ func (s *Server) WithArgs(args ...string) *Server {
 	return s
 }
 
+// WithEnv replaces the further environment from the next start on.
+func (s *Server) WithEnv(env ...string) *Server {
+	s.config.Env = env
+	return s
+}
+
 // WithBinary replaces the program from the next start on, as an upgrade does.
 func (s *Server) WithBinary(path string) *Server {
 	s.config.Binary = path
