@@ -69,6 +69,9 @@ func commandPages(root *cobra.Command) map[string]string {
 	}
 	var all []*cobra.Command
 	for _, top := range root.Commands() {
+		if top.Hidden {
+			continue
+		}
 		commands, name := visibleCommands(top), top.Name()+".md"
 		blocks := []string{"# " + top.CommandPath(), generatedNotice}
 		for _, cmd := range commands {

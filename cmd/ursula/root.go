@@ -15,6 +15,7 @@ import (
 
 	"ursula/cmd/ursula/agentcmd"
 	"ursula/cmd/ursula/benchcmd"
+	"ursula/cmd/ursula/chartcmd"
 	"ursula/cmd/ursula/config"
 	"ursula/cmd/ursula/contexts"
 	"ursula/cmd/ursula/ctlcmd"
@@ -84,6 +85,7 @@ func newRoot() *cobra.Command {
 		ctlcmd.New(),
 		contexts.New(),
 		agentcmd.New(),
+		chartcmd.New(),
 		benchcmd.New(),
 		newVersionCommand(),
 	)

@@ -67,13 +67,14 @@ func startAPIServer(t *testing.T) *apiServer {
 		"--advertise-address", "127.0.0.1", "--endpoint-reconciler-type", "none", "--service-cluster-ip-range", "10.0.0.0/24",
 		"--service-account-issuer", a.url, "--service-account-key-file", keyFile, "--service-account-signing-key-file", keyFile,
 		"--token-auth-file", write(t, filepath.Join(dir, "tokens"), []byte(adminToken+",admin,admin,system:masters\n")),
+		"--authorization-mode", "RBAC",
 		"--feature-gates", "PodTopologyLabelsAdmission=true", "--disable-admission-plugins", "StorageObjectInUseProtection")
 	config := write(t, filepath.Join(dir, "kubeconfig"), fmt.Appendf(nil, `{apiVersion: v1, kind: Config, current-context: c,
 contexts: [{name: c, context: {cluster: c, user: u}}], users: [{name: u, user: {token: %s}}],
 clusters: [{name: c, cluster: {server: %q, insecure-skip-tls-verify: true}}]}`, adminToken, a.url))
 	harness.Daemon(t, func(context.Context) error { return nil },
 		tool(t, "kube-controller-manager"), "--kubeconfig", config, "--leader-elect=false", "--secure-port", "0",
-		"--controllers", "statefulset,deployment,replicaset,disruption,garbagecollector")
+		"--controllers", "statefulset,deployment,replicaset,disruption,garbagecollector,job")
 	return a
 }
 

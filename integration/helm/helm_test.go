@@ -21,8 +21,12 @@ const _ = testtier.Processes
 
 func TestMain(m *testing.M) { harness.Main(m) }
 
-// render runs `helm template`, which needs no API server.
+// render runs `helm template`, which needs no API server. It chooses a cluster port without
+// certificates, unless args choose.
 func render(t *testing.T, args ...string) (string, error) {
+	if !regexp.MustCompile(`clusterTLS|tlsSecret`).MatchString(strings.Join(args, " ")) {
+		args = append(args, "--set", "clusterTLS=insecure")
+	}
 	cmd := exec.CommandContext(t.Context(), tool(t, "helm"), append([]string{"template", "prod", harness.Path(t, "infra", "helm", "ursula")}, args...)...)
 	cmd.Env = []string{"HOME=" + t.TempDir()}
 	output, err := cmd.CombinedOutput()
@@ -39,6 +43,10 @@ func TestBadValuesAreRefused(t *testing.T) {
 		"image=u,auth.secret=s,auth.policy=":                                  "policy",
 		"image=u,auth.secret=s,settings.auth=jwt":                             "needs a policy",
 		"image=u,auth.secret=s,networkPolicy=null":                            "networkPolicy",
+		"image=u,auth.secret=s,clusterTLS=":                                   "set clusterTLS=generated for a new release",
+		"image=u,auth.secret=s,clusterTLS=off":                                "clusterTLS",
+		"image=u,auth.secret=s,clusterTLS=insecure,nodes.tlsSecret=a":         "either nodes.tlsSecret or clusterTLS",
+		"image=u,auth.secret=s,settings.shed-at=0.6":                          "evict-at",
 		"image=u,auth.insecure=true,node.count=5":                             "node",
 		"image=u,auth.insecure=true,nodes.count=2":                            "count",
 		"image=u,auth.insecure=true,nodes.count=7":                            "S3",
@@ -94,7 +102,7 @@ func TestSharedSettingsReachTheRolesThatHaveThem(t *testing.T) {
 		return names
 	}
 	roles := map[string][]string{"templates/nodes.yaml": flags("serve"), "templates/edges.yaml": flags("edge")}
-	own := strings.Fields("listen admin-listen cluster-listen data node-id peers nodes groups zone insecure cluster-cert cluster-key cluster-ca")
+	own := strings.Fields("listen admin-listen cluster-listen data node-id peers nodes groups zone insecure cluster-cert cluster-key cluster-ca cluster-insecure")
 	shared := slices.DeleteFunc(slices.Concat(roles["templates/nodes.yaml"], roles["templates/edges.yaml"]), func(name string) bool { return slices.Contains(own, name) })
 	if !slices.Contains(shared, "hot-bytes") {
 		t.Fatalf("the flags are %v", shared)
@@ -124,6 +132,7 @@ func TestARunningReleaseIsChanged(t *testing.T) {
 		run  func(*testing.T, *release)
 	}{
 		{"switch to OnDelete, and roll back", switchToOnDeleteAndBack},
+		{"upgrade with a setting that the new image refuses", upgradeWithRefusedSetting},
 		{"upgrade while pods fail", upgradeWhilePodsFail},
 		{"repair a pod with an upgrade", repairPod},
 		{"replace a volume, and evict", replaceAndEvict},
@@ -150,6 +159,17 @@ func switchToOnDeleteAndBack(t *testing.T, r *release) {
 	}
 }
 
+func upgradeWithRefusedSetting(t *testing.T, r *release) {
+	before := r.awaitRollout()
+	r.requireRefusal("image=ursula:new,settings.policy=/no-such-policy", "prod-ursula-node-check")
+	if log := r.jobLog(); !strings.Contains(log, "no-such-policy") {
+		t.Errorf("the check has printed %q", log)
+	}
+	if after := r.awaitRollout(); !slices.Equal(before, after) {
+		t.Errorf("pods were restarted: %v, then %v", before, after)
+	}
+}
+
 func upgradeWhilePodsFail(t *testing.T, r *release) {
 	r.breakPod("prod-ursula-0")
 	r.requireRefusal("image=ursula:new", "not ready: prod-ursula-0.")
@@ -170,6 +190,9 @@ func upgradeWhilePodsFail(t *testing.T, r *release) {
 	r.setBroken("prod-ursula-0", false)
 	r.awaitRollout()
 	r.requireService("prod-ursula-2")
+	if env := fmt.Sprint(updated.Spec.Containers[0].Env); !strings.Contains(env, "URSULA_CLUSTER_INSECURE true") {
+		t.Errorf("a release without certificates has the environment %s", env)
+	}
 }
 
 func repairPod(t *testing.T, r *release) {
@@ -263,6 +286,7 @@ func turnOnTLS(t *testing.T, r *release) {
 	const values = "nodes.tlsSecret=node-tls,edges.tlsSecret=edge-tls"
 	plainEdge := r.awaitReady("prod-ursula-edge")
 	r.requireRefusal(values, "with and without TLS")
+	r.requireRefusal("clusterTLS=generated", "with and without TLS")
 	r.upgrade(values + ",nodes.updateStrategy=OnDelete")
 	r.awaitObserved()
 	r.allowOutage(true)
@@ -275,6 +299,7 @@ func turnOnTLS(t *testing.T, r *release) {
 	if after := r.awaitRollout(); !slices.Equal(before, after) {
 		t.Errorf("pods were restarted twice: %v, then %v", before, after)
 	}
+	r.requireRefusal("nodes.tlsSecret=,edges.tlsSecret=", "keep nodes.tlsSecret")
 }
 
 func addAndRemoveNode(t *testing.T, r *release) {

@@ -35,26 +35,27 @@ type probe struct{ HTTPGet struct{ Path string } }
 type pod struct {
 	Metadata metadata
 	Spec     struct {
-		NodeName string
-		Volumes  []struct {
+		NodeName, RestartPolicy, ServiceAccountName string
+		Volumes                                     []struct {
 			Name                  string
-			Secret                struct{ SecretName string }
+			Secret                secretVolume
+			Projected             *struct{} // the files of the service account
 			PersistentVolumeClaim struct{ ClaimName string }
 		}
 		Containers []struct {
 			Image string
 			Args  []string
 			Env   []struct {
-				Name      string
-				ValueFrom struct{ FieldRef struct{ FieldPath string } }
+				Name, Value string
+				ValueFrom   struct{ FieldRef struct{ FieldPath string } }
 			}
 			VolumeMounts                 []struct{ Name, MountPath string }
 			StartupProbe, ReadinessProbe probe
 		}
 	}
 	Status struct {
-		PodIP      string
-		Conditions []struct{ Type, Status string }
+		PodIP, Phase string
+		Conditions   []struct{ Type, Status string }
 	}
 }
 
@@ -88,6 +89,7 @@ type kubelet struct {
 	containers map[string]*container // by the uid of the pod
 	broken     map[string]bool       // prefixes of the names of pods that cannot run
 	outage     bool                  // the test stops several nodes on purpose
+	jobOutput  string                // what the last Job has printed
 }
 
 type container struct {
@@ -224,6 +226,8 @@ func (k *kubelet) syncPod(ctx context.Context, p pod) error {
 		return k.stop(c)
 	case deleted:
 		return k.api.try(ctx, "DELETE", path, object{"gracePeriodSeconds": 0, "preconditions": object{"uid": p.Metadata.UID}}, nil)
+	case p.Spec.RestartPolicy == "Never":
+		return k.runJob(ctx, c)
 	case !c.running() && !k.isBroken(c) && !p.ready():
 		if err := k.start(ctx, c); err != nil {
 			return err
@@ -279,8 +283,8 @@ func (k *kubelet) stop(c *container) error {
 func (k *kubelet) volumes(ctx context.Context, p pod) (map[string]string, error) {
 	dirs := map[string]string{}
 	for _, v := range p.Spec.Volumes {
-		if v.Secret.SecretName != "" {
-			dirs[v.Name] = k.secrets[v.Secret.SecretName]
+		if dir, local := k.secrets[v.Secret.SecretName]; local {
+			dirs[v.Name] = dir
 			continue
 		}
 		owner := struct{ Metadata metadata }{metadata{UID: p.Metadata.UID}}
@@ -290,7 +294,15 @@ func (k *kubelet) volumes(ctx context.Context, p pod) (map[string]string, error)
 			}
 		}
 		dirs[v.Name] = filepath.Join(k.dir, owner.Metadata.UID, v.Name)
-		if err := os.MkdirAll(dirs[v.Name], 0o700); err != nil {
+		err := os.MkdirAll(dirs[v.Name], 0o700)
+		switch {
+		case err != nil:
+		case v.Secret.SecretName != "":
+			err = k.mountSecret(ctx, v.Secret, dirs[v.Name])
+		case v.Projected != nil:
+			err = k.mountAccount(ctx, p.Spec.ServiceAccountName, dirs[v.Name])
+		}
+		if err != nil {
 			return nil, err
 		}
 	}
@@ -309,10 +321,11 @@ func (k *kubelet) command(c *container, volumes map[string]string) []string {
 		replacements = append(replacements, mount.MountPath, volumes[mount.Name])
 	}
 	for _, variable := range spec.Env {
-		value := fields[variable.ValueFrom.FieldRef.FieldPath]
+		value := variable.Value + fields[variable.ValueFrom.FieldRef.FieldPath]
 		command, replacements = append(command, variable.Name+"="+value), append(replacements, "$("+variable.Name+")", value)
 	}
-	command = append(command, k.images[spec.Image])
+	host, port, _ := strings.Cut(strings.TrimPrefix(k.api.url, "https://"), ":")
+	command = append(command, "KUBERNETES_SERVICE_HOST="+host, "KUBERNETES_SERVICE_PORT="+port, k.images[spec.Image])
 	podName := regexp.MustCompile(`prod-ursula-(\d)\.prod-ursula-nodes\.streams\.svc\.cluster\.local`)
 	for _, argument := range spec.Args {
 		argument = podName.ReplaceAllStringFunc(argument, func(host string) string { return k.address(int(host[len("prod-ursula-")] - '0')) })

@@ -31,32 +31,42 @@ type release struct {
 	streams []string // acknowledged streams; each contains its name
 }
 
-// installLastRelease installs the chart and the program of the last release.
-func installLastRelease(t *testing.T) *release {
+// newRelease starts a Kubernetes cluster, and installs nothing yet.
+func newRelease(t *testing.T) *release {
 	images := map[string]string{"ursula:last": harness.Earlier(t), "ursula:new": os.Getenv(harness.BinaryVar)}
-	api, c, dir := startAPIServer(t), credentials.New(t), t.TempDir()
+	api, c := startAPIServer(t), credentials.New(t)
 	api.do(t, "POST", "/api/v1/namespaces", object{"metadata": object{"name": "streams", "labels": object{"pod-security.kubernetes.io/enforce": "restricted"}}}, nil)
 	secrets := tlsSecrets(t)
 	secrets["access"] = filepath.Dir(c.Flags()[3])
-	r := &release{
+	return &release{
 		kubelet: startKubelet(t, api, images, secrets), chart: harness.Path(t, "infra", "helm", "ursula"),
 		token: wire.Field{Name: "Authorization", Value: "Bearer " + c.Token},
 	}
-	archive := filepath.Join(dir, "ursula.tgz")
+}
+
+// installLastRelease installs the chart and the program of the last release.
+func installLastRelease(t *testing.T) *release {
+	archive := filepath.Join(t.TempDir(), "ursula.tgz")
 	git := exec.Command("git", "-C", harness.Path(t), "archive", "--output", archive, "--prefix", "ursula/", harness.LastRelease().Commit+":infra/helm/ursula")
 	if output, err := git.CombinedOutput(); err != nil {
 		t.Fatalf("%v: %s", err, output)
 	}
-	values := write(t, filepath.Join(dir, "values.yaml"), []byte(`
-image: ursula:last
+	r := newRelease(t)
+	r.install(archive, "image=ursula:last")
+	return r
+}
+
+// install waits until the nodes are ready.
+func (r *release) install(chart, values string) {
+	r.t.Helper()
+	file := write(r.t, filepath.Join(r.t.TempDir(), "values.yaml"), []byte(`
 auth: {secret: access, policy: true, urlKey: true}
 settings: {cold-cache: 2000000000, drain-delay: 0s, hot-bytes: 64MiB}
 nodes: {groups: 4, storage: {className: growing}}`))
-	if output, err := api.helm("install", archive, "--values", values); err != nil {
-		t.Fatalf("%v: %s", err, output)
+	if output, err := r.api.helm("install", chart, "--values", file, "--set", values); err != nil {
+		r.t.Fatalf("%v: %s", err, output)
 	}
 	r.awaitRollout()
-	return r
 }
 
 // upgrade changes some values, and keeps the others.

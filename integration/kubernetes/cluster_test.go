@@ -102,7 +102,7 @@ func (c *cluster) startControlPlane(t *testing.T) {
 		"--token-auth-file", write(t, filepath.Join(c.dir, "tokens"), "test,admin,admin,system:masters\n"),
 		"--feature-gates", "PodTopologyLabelsAdmission=true")
 	harness.Daemon(t, started, "kube-controller-manager", "--kubeconfig", config, "--leader-elect=false", "--secure-port", "0",
-		"--flex-volume-plugin-dir", t.TempDir())
+		"--flex-volume-plugin-dir", t.TempDir(), "--root-ca-file", filepath.Join(c.dir, "apiserver.crt"))
 	harness.Daemon(t, started, "kube-scheduler", "--kubeconfig", config, "--leader-elect=false", "--secure-port", "0")
 	harness.Daemon(t, started, "kube-proxy", "--kubeconfig", config, "--hostname-override", "host-1", "--conntrack-max-per-core", "0", "--oom-score-adj", "0")
 	// A pod that returns is found after the TTL, so that decides how long the test takes.
@@ -127,6 +127,7 @@ ip route add 10.201.$n.0/24 via $address
 ip -n $host link set lo up
 ip -n $host link set eth0 up
 ip -n $host address add $address/24 dev eth0
+ip -n $host route add %s via %s # the chart's Job calls the API server
 for other in $(seq %d); do [ $other = $n ] || ip -n $host route add 10.201.$other.0/24 via 10.200.0.1$other; done
 for i in $(seq %d); do mkdir $host/volume-$i; cat <<END
 ---
@@ -136,9 +137,9 @@ metadata: {name: $host-$i}
 spec: {storageClassName: local, capacity: {storage: 50Gi}, accessModes: [ReadWriteOnce], local: {path: "$PWD/$host/volume-$i"},
   nodeAffinity: {required: {nodeSelectorTerms: [{matchExpressions: [{key: kubernetes.io/hostname, operator: In, values: [$host]}]}]}}}
 END
-done | kubectl create --validate=false --filename -`, name, address, n, hosts, volumesPerHost))
+done | kubectl create --validate=false --filename -`, name, address, n, services, control, hosts, volumesPerHost))
 	write(t, filepath.Join(dir, "cni", "pods.conflist"), fmt.Sprintf(`{"cniVersion": "0.4.0", "name": "pods", "plugins": [{"type": "bridge", "isGateway": true,
-"ipam": {"type": "host-local", "subnet": "10.201.%d.0/24", "routes": [{"dst": "10.200.0.0/15"}]}}]}`, n))
+"ipam": {"type": "host-local", "subnet": "10.201.%d.0/24", "routes": [{"dst": "10.200.0.0/15"}, {"dst": %q}]}}]}`, n, services))
 	write(t, filepath.Join(dir, "containerd.toml"), fmt.Sprintf(`version = 2
 disabled_plugins = ["io.containerd.internal.v1.opt", "io.containerd.snapshotter.v1.aufs"] # they write to /opt, and load a module
 [plugins."io.containerd.grpc.v1.cri"]

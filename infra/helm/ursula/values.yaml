@@ -33,6 +33,10 @@ service:
   port: 4437
   annotations: {}
 
+# Certificates for the cluster port, unless nodes.tlsSecret has your own. generated: a Job creates them once. insecure: there are none.
+# Empty: a new release gets generated ones, and an installed one keeps what it has. `helm template` cannot tell the two apart, and needs a value.
+clusterTLS: ""
+
 # Only the release's pods may reach the cluster port.
 networkPolicy: true
 
@@ -46,7 +50,7 @@ nodes:
   count: 3
   groups: 12 # fixed when the cluster is created
   settings: {}
-  tlsSecret: "" # with tls.crt, tls.key and ca.crt for the cluster port
+  tlsSecret: "" # your own tls.crt, tls.key and ca.crt for the cluster port, instead of clusterTLS
   updateStrategy: RollingUpdate # OnDelete restarts no pod until you delete it: for repairs, and to turn TLS on or off
   storage:
     size: 50Gi # a change takes more than an upgrade

@@ -66,8 +66,9 @@ segment-bytes journal-shards unfit-below fit-above expiry-grace max-streams cach
 {{- $shared := deepCopy $values.settings -}}
 {{- range regexSplit `\s+` (include "ursula.foreignSettings" (index . 1)) -1 }}{{ $_ := unset $shared . }}{{ end -}}
 {{- range $settings := list $shared $role.settings }}{{ range $key, $value := $settings -}}
-{{- if has $key (list "listen" "admin-listen" "cluster-listen" "data" "node-id" "peers" "nodes" "groups" "zone" "insecure" "cluster-cert" "cluster-key" "cluster-ca") -}}
+{{- if has $key (list "listen" "admin-listen" "cluster-listen" "data" "node-id" "peers" "nodes" "groups" "zone" "insecure" "cluster-cert" "cluster-key" "cluster-ca" "cluster-insecure") -}}
 {{- fail (printf "the chart sets %s itself: remove it from settings" $key) -}}
+{{- else if eq $key "shed-at" }}{{ fail "the setting shed-at was removed: rename it to evict-at" -}}
 {{- end -}}
 {{- $_ := set $flags $key $value -}}
 {{- end }}{{ end -}}
@@ -76,7 +77,7 @@ segment-bytes journal-shards unfit-below fit-above expiry-grace max-streams cach
 {{- fail "settings.auth=jwt needs a policy, or every user of the issuer could read and delete all streams: add policy.toml to auth.secret and set auth.policy, or set settings.policy" -}}
 {{- end -}}
 {{- if $auth.insecure }}{{ $_ := set $flags "insecure" true }}{{ end -}}
-{{- if $role.tlsSecret -}}
+{{- if ne (include "ursula.tlsMode" (first .)) "insecure" -}}
 {{- $_ := merge $flags (dict "cluster-cert" "/etc/ursula/tls/tls.crt" "cluster-key" "/etc/ursula/tls/tls.key" "cluster-ca" "/etc/ursula/tls/ca.crt") -}}
 {{- end -}}
 - --listen=:4437
@@ -86,22 +87,63 @@ segment-bytes journal-shards unfit-below fit-above expiry-grace max-streams cach
 {{- end }}
 {{- end -}}
 
-{{/* What all containers share. Takes a list of the root, the component and the role's values. */}}
-{{- define "ursula.container" -}}
-{{- $values := (first .).Values }}{{ $role := last . }}{{ $defaults := list -}}
-{{- if eq (index . 1) "node" }}{{ $defaults = list (dict "configMapRef" (dict "name" (printf "%s-nodes" (include "ursula.name" (first .))))) }}{{ end -}}
-image: {{ required "image is required: build one with infra/docker/Dockerfile" $values.image | quote }}
-envFrom: {{ toJson (concat $defaults (default list $values.envFrom) | default list) }}
-resources: {{ toJson $role.resources }}
+{{/* The flags of a node, except --data. */}}
+{{- define "ursula.nodeFlags" -}}
+- --node-id=$(POD_NAME)
+- --cluster-listen=:5437
+- --peers={{ include "ursula.addresses" (list . true) }}
+- --groups={{ .Values.nodes.groups }}
+{{ include "ursula.flags" (list . "node" .Values.nodes) }}
+{{- end -}}
+
+{{/* The settings of a node that are variables, because an earlier image would refuse their flags. */}}
+{{- define "ursula.nodeEnv" -}}
+{{- if eq (include "ursula.tlsMode" .) "insecure" -}}
+- { name: URSULA_CLUSTER_INSECURE, value: "true" }
+{{- end -}}
+{{- end -}}
+
+{{- define "ursula.edgeFlags" -}}
+- --nodes={{ include "ursula.addresses" (list . false) }}
+{{ include "ursula.flags" (list . "edge" .Values.edges) }}
+{{- end -}}
+
+{{/* What all containers share. */}}
+{{- define "ursula.anyContainer" -}}
+image: {{ required "image is required: build one with infra/docker/Dockerfile" .Values.image | quote }}
 securityContext:
   allowPrivilegeEscalation: false
   readOnlyRootFilesystem: true
   capabilities: { drop: [ALL] }
 {{- end -}}
 
-{{/* What the containers of nodes and edges share, but for their arguments. Takes the same list. */}}
+{{/* The resources of a hook, which must find room beside the running pods. */}}
+{{- define "ursula.hookResources" -}}
+{"requests": {"cpu": "10m", "memory": "64Mi"}, "limits": {"cpu": "1", "memory": "256Mi"}}
+{{- end -}}
+
+{{/* What the containers with a role's settings share. Takes a list of the root, the component and the role's values. */}}
+{{- define "ursula.container" -}}
+{{- $values := (first .).Values }}{{ $role := last . }}{{ $defaults := list -}}
+{{- if eq (index . 1) "node" }}{{ $defaults = list (dict "configMapRef" (dict "name" (printf "%s-nodes" (include "ursula.name" (first .))))) }}{{ end -}}
+{{ include "ursula.anyContainer" (first .) }}
+envFrom: {{ toJson (concat $defaults (default list $values.envFrom) | default list) }}
+resources: {{ toJson $role.resources }}
+{{- end -}}
+
+{{/* The mounts of a server, except its data. */}}
+{{- define "ursula.mounts" -}}
+- { name: tmp, mountPath: /tmp }
+{{- if .Values.auth.secret }}
+- { name: auth, mountPath: /etc/ursula/auth, readOnly: true }
+{{- end }}
+{{- if ne (include "ursula.tlsMode" .) "insecure" }}
+- { name: tls, mountPath: /etc/ursula/tls, readOnly: true }
+{{- end }}
+{{- end -}}
+
+{{/* What the containers of nodes and edges share, but for their arguments. Takes the same list as ursula.container. */}}
 {{- define "ursula.server" -}}
-{{- $values := (first .).Values }}{{ $role := last . -}}
 {{ include "ursula.container" . }}
 readinessProbe:
   httpGet: { path: /readyz, port: admin }
@@ -113,22 +155,13 @@ livenessProbe:
   failureThreshold: 6
 volumeMounts:
   - { name: {{ ternary (include "ursula.volume" (first .) | quote) "data" (eq (index . 1) "node") }}, mountPath: /var/lib/ursula }
-  - { name: tmp, mountPath: /tmp }
-  {{- if $values.auth.secret }}
-  - { name: auth, mountPath: /etc/ursula/auth, readOnly: true }
-  {{- end }}
-  {{- if $role.tlsSecret }}
-  - { name: tls, mountPath: /etc/ursula/tls, readOnly: true }
-  {{- end }}
+  {{- include "ursula.mounts" (first .) | nindent 2 }}
 {{- end -}}
 
-{{/* What all pods share. It ends with their volumes. Takes a list of the root, the component and the role's values. */}}
-{{- define "ursula.pod" -}}
-{{- $root := first . }}{{ $component := index . 1 }}{{ $role := last . -}}
-serviceAccountName: {{ include "ursula.name" $root }}
-automountServiceAccountToken: false
+{{/* What all pods share. Takes a list of the root and the role's values. */}}
+{{- define "ursula.anyPod" -}}
+{{- $root := first . }}{{ $role := last . -}}
 enableServiceLinks: false
-terminationGracePeriodSeconds: 120
 imagePullSecrets: {{ toJson $root.Values.imagePullSecrets }}
 nodeSelector: {{ toJson $role.nodeSelector }}
 tolerations: {{ toJson $role.tolerations }}
@@ -139,6 +172,15 @@ securityContext:
   fsGroup: 65532
   fsGroupChangePolicy: OnRootMismatch
   seccompProfile: { type: RuntimeDefault }
+{{- end -}}
+
+{{/* What the pods with a role's settings share. It ends with their volumes. Takes a list of the root, the component and the role's values. */}}
+{{- define "ursula.pod" -}}
+{{- $root := first . }}{{ $component := index . 1 }}{{ $role := last . -}}
+serviceAccountName: {{ include "ursula.name" $root }}
+automountServiceAccountToken: false
+terminationGracePeriodSeconds: 120
+{{ include "ursula.anyPod" (list $root $role) }}
 topologySpreadConstraints:
   - topologyKey: topology.kubernetes.io/zone
     maxSkew: 1
@@ -153,7 +195,5 @@ volumes:
   {{- with $root.Values.auth.secret }}
   - { name: auth, secret: { secretName: {{ quote . }} } }
   {{- end }}
-  {{- with $role.tlsSecret }}
-  - { name: tls, secret: { secretName: {{ quote . }} } }
-  {{- end }}
+  {{- with include "ursula.tlsVolume" . }}{{ nindent 2 . }}{{ end }}
 {{- end -}}

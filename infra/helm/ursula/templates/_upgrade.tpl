@@ -22,10 +22,9 @@ Takes a list of the root and the checksum of the new pod template.
   {{- range $i := until $count -}}
     {{- $podName := printf "%s-%d" $name $i }}{{ $pod := lookup "v1" "Pod" $root.Release.Namespace $podName -}}
     {{- if include "ursula.podReady" $pod -}}
-      {{- $serving = true }}{{ $tls := false -}}
-      {{- range $pod.spec.volumes }}{{ $tls = or $tls (eq .name "tls") }}{{ end -}}
-      {{- if eq $tls (empty $nodes.tlsSecret) -}}
-        {{- fail "nodes with and without TLS cannot form a quorum, so a rolling update cannot turn it on or off: upgrade with nodes.updateStrategy=OnDelete, and delete all node pods together (docs/operate/kubernetes.md)" -}}
+      {{- $serving = true }}
+      {{- if ne (include "ursula.tlsModeOfPod" (list $root $pod.spec)) (include "ursula.tlsMode" $root) -}}
+        {{- fail "nodes with and without TLS, or with different CAs, cannot form a quorum, so a rolling update cannot switch: upgrade with nodes.updateStrategy=OnDelete, and delete all node pods together (docs/operate/kubernetes.md)" -}}
       {{- end -}}
     {{- else if lt (add1 $i) $count -}}{{/* the last pod is updated first, so it may be down */}}
       {{- $down = append $down $podName -}}

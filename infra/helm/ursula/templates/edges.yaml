@@ -23,8 +23,7 @@ spec:
             - { name: URSULA_DATA, value: "" } # the image sets it for nodes
           args:
             - edge
-            - --nodes={{ include "ursula.addresses" (list . false) }}
-            {{- include "ursula.flags" (list . "edge" .Values.edges) | nindent 12 }}
+            {{- include "ursula.edgeFlags" . | nindent 12 }}
           ports:
             - { name: streams, containerPort: 4437 }
             - { name: admin, containerPort: 4438 }

@@ -26,14 +26,11 @@ spec:
           valueFrom: { fieldRef: { fieldPath: metadata.name } }
         - name: URSULA_ZONE # empty, which counts as unset, where Kubernetes does not copy the host's label
           valueFrom: { fieldRef: { fieldPath: "metadata.labels['topology.kubernetes.io/zone']" } }
+        {{- include "ursula.nodeEnv" . | nindent 8 }}
       args:
         - serve
         - --data=/var/lib/ursula/data
-        - --node-id=$(POD_NAME)
-        - --cluster-listen=:5437
-        - --peers={{ include "ursula.addresses" (list . true) }}
-        - --groups={{ .Values.nodes.groups }}
-        {{- include "ursula.flags" (list . "node" .Values.nodes) | nindent 8 }}
+        {{- include "ursula.nodeFlags" . | nindent 8 }}
       ports:
         - { name: streams, containerPort: 4437 }
         - { name: admin, containerPort: 4438 }
@@ -82,6 +79,8 @@ kind: ConfigMap
 metadata:
   name: {{ $name }}-nodes
   labels: {{- include "ursula.selector" (list . "node") | nindent 4 }}
+  annotations:
+    ursula/cluster-tls: {{ include "ursula.tlsMode" . }}
 data:
   {{- /* POD.SERVICE.NAMESPACE is left out: a namespace such as dev makes it a public name, which allows DNS rebinding. */}}
   {{- $hosts := list }}
