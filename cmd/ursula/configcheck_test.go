@@ -69,6 +69,10 @@ func TestTheCheckRefusesWhatAStartRefuses(t *testing.T) {
 	} {
 		requireCheck(t, args, want)
 	}
+	if err := running.RecordDrill(); err != nil {
+		t.Fatal(err)
+	}
+	requireCheck(t, member, "ctl promote")
 	if _, err := os.Stat("data"); !errors.Is(err, os.ErrNotExist) {
 		t.Errorf("the check has created a data directory: %v", err)
 	}

@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"context"
 	"errors"
-	"fmt"
 	"net/http"
 	"sync/atomic"
 
@@ -20,7 +19,6 @@ import (
 	"ursula/control/stores"
 	"ursula/core/base/feature"
 	"ursula/core/base/rpc"
-	"ursula/core/base/shellquote"
 	"ursula/core/cold/heartbeat"
 	"ursula/core/httpapi/control"
 	"ursula/core/node"
@@ -73,11 +71,8 @@ func (m *member) start(ctx context.Context) error {
 // options.
 func (m *member) joinCluster(ctx context.Context, o *node.Options) (err error) {
 	c := &m.config
-	if drill, err := datadir.IsDrill(o.FS, c.Data); err != nil {
+	if err := datadir.RefuseDrill(o.FS, c.Data); err != nil {
 		return err
-	} else if drill { // the other members would call webhooks and expire streams
-		return fmt.Errorf("%s is the directory of a drill, which needs a standalone node. If it is to replace the original, run: %s",
-			c.Data, shellquote.Join("ursula", "ctl", "promote", "--data", c.Data))
 	}
 	o.Directory, err = node.Claim(datadir.Options{
 		FS:     o.FS,

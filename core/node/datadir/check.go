@@ -22,5 +22,5 @@ func Check(o Options, standalone bool) error {
 	case standalone:
 		return errors.Join(id.checkOptions(&o), id.CheckStandalone())
 	}
-	return id.checkOptions(&o)
+	return errors.Join(id.checkOptions(&o), RefuseDrill(o.FS, o.Dir))
 }

@@ -6,6 +6,7 @@ import (
 	"io/fs"
 	"path"
 
+	"ursula/core/base/shellquote"
 	"ursula/core/storage/vfs"
 )
 
@@ -23,6 +24,16 @@ func IsDrill(files vfs.FS, dir string) (bool, error) {
 		return false, fmt.Errorf("data directory: %w", err)
 	}
 	return err == nil, nil
+}
+
+// RefuseDrill returns an error for the directory of a drill, which must not become a member's: the
+// other members would call webhooks and expire streams.
+func RefuseDrill(files vfs.FS, dir string) error {
+	if drill, err := IsDrill(files, dir); !drill {
+		return err
+	}
+	return fmt.Errorf("%s is the directory of a drill, which needs a standalone node. If it is to replace the original, run: %s",
+		dir, shellquote.Join("ursula", "ctl", "promote", "--data", dir))
 }
 
 // Promote durably ends the drill of a data directory. It takes no lock: a node that runs on the
