@@ -6,6 +6,7 @@ import (
 	"crypto/rand"
 	"errors"
 	"fmt"
+	"maps"
 	"slices"
 	"strings"
 	"sync"
@@ -37,28 +38,39 @@ func ChecksCopies(err error) bool {
 	return ok && p.Code == codeCheckingCopies
 }
 
-// checksumRun names the repair.Check that the repeated requests for one member's departure share.
+// checksumRuns names the repair.Check that the repeated requests for one member's departure share.
+// A new name restarts the members' reads, so each member that is to go keeps its own.
+type checksumRuns struct {
+	mu sync.Mutex
+	of map[string]checksumRun // by member
+}
+
 type checksumRun struct {
-	mu           sync.Mutex
-	member, name string
-	expires      time.Time
+	name    string
+	expires time.Time
 }
 
-// nameFor returns the name of the current run, or of a new one.
-func (r *checksumRun) nameFor(member string) string {
+// nameFor returns the name of a member's current run, or of a new one.
+func (r *checksumRuns) nameFor(member string) string {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	if r.member != member || !time.Now().Before(r.expires) {
-		r.member, r.name, r.expires = member, rand.Text(), time.Now().Add(runLife)
+	maps.DeleteFunc(r.of, func(_ string, run checksumRun) bool { return !time.Now().Before(run.expires) })
+	if r.of == nil {
+		r.of = make(map[string]checksumRun)
 	}
-	return r.name
+	if _, current := r.of[member]; !current {
+		r.of[member] = checksumRun{rand.Text(), time.Now().Add(runLife)}
+	}
+	return r.of[member].name
 }
 
-// expireIn sets the remaining life of the current run.
-func (r *checksumRun) expireIn(d time.Duration) {
+// expireIn sets the remaining life of a member's run.
+func (r *checksumRuns) expireIn(member string, d time.Duration) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	r.expires = time.Now().Add(d)
+	if run, found := r.of[member]; found {
+		r.of[member] = checksumRun{run.name, time.Now().Add(d)}
+	}
 }
 
 // checksums is what the members that stay have found in their own copies.
@@ -81,7 +93,7 @@ func (h *handler) verifyCopies(ctx context.Context, goes string, members []place
 	if h.CheckCopies == nil {
 		return checksums{unneeded: true}, nil
 	}
-	check, began := repair.Check{Run: h.run.nameFor(goes)}, time.Now()
+	check, began := repair.Check{Run: h.runs.nameFor(goes)}, time.Now()
 	polls := backoff.Backoff{First: 10 * time.Millisecond, Longest: 500 * time.Millisecond}
 	for {
 		answers, err := h.CheckCopies(ctx, check)

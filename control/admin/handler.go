@@ -69,7 +69,7 @@ type handler struct {
 	cluster   Cluster
 	backups   Backups
 	digesting iolock.Mutex // held while a digest is computed
-	run       checksumRun
+	runs      checksumRuns
 	Options
 }
 

@@ -74,11 +74,11 @@ func (h *handler) checkLastCopy(r *http.Request, id string) error {
 		err = audit.LastCopy("no member but node %s is known to have good copies (%s)", id, describeMembers(sums.failed))
 	}
 	if err != nil && len(sums.pending) > 0 {
-		h.run.expireIn(runLife)
+		h.runs.expireIn(id, runLife)
 		return fmt.Errorf("%w (%s), so the request must be repeated", errCheckingCopies, describeMembers(sums.pending))
 	}
 	if err != nil {
-		h.run.expireIn(0) // the next request may follow a repair
+		h.runs.expireIn(id, 0) // the next request may follow a repair
 	}
 	return err
 }

@@ -141,3 +141,29 @@ func TestRepeatedRemovalsShareOneReadOfTheCopies(t *testing.T) {
 		}
 	})
 }
+
+// A member that gets a new name of a run begins its read again.
+func TestTwoRemovalsDoNotKeepRestartingTheRead(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		var began time.Time // of the read, which takes an hour
+		known := make(map[string]bool)
+		handler := admin.New(admintest.New(5, 2), admin.Options{
+			Node: "1", Secret: func() string { return secret },
+			Damage: func(context.Context) ([]cold.DamageNote, error) { return nil, nil },
+			CheckCopies: func(_ context.Context, check repair.Check) ([]repair.Checked, error) {
+				if check.Run != "" && !known[check.Run] {
+					known[check.Run], began = true, time.Now()
+				}
+				done := time.Since(began) >= time.Hour
+				return []repair.Checked{{Node: "1", Done: done}, {Node: "4", Done: done}, {Node: "5", Done: done}}, nil
+			},
+		})
+		codes := [2]string{"checking-copies"}
+		for start := time.Now(); codes[0] == "checking-copies" && time.Since(start) < 2*time.Hour; time.Sleep(5 * time.Minute) {
+			codes = [2]string{changeMember(t, handler, "DELETE", "4", ""), changeMember(t, handler, "DELETE", "5", "")}
+		}
+		if codes != [2]string{} || len(known) != 2 {
+			t.Errorf("%q after %d runs", codes, len(known))
+		}
+	})
+}
