@@ -1,14 +1,12 @@
 package admin
 
 import (
-	"cmp"
 	"context"
 	"crypto/rand"
 	"errors"
 	"fmt"
 	"maps"
 	"slices"
-	"strings"
 	"sync"
 	"time"
 
@@ -75,7 +73,8 @@ func (r *checksumRuns) expireIn(member string, d time.Duration) {
 
 // checksums is what the members that stay have found in their own copies.
 type checksums struct {
-	// unneeded means that the member which goes has no copies on a disk.
+	// unneeded means that the member which goes has no copies on a disk, or that no other stays. It
+	// can then only be replaced, and hands all its copies to the new member.
 	unneeded bool
 	// verified has the members that have read all their copies, and named all that stay bad.
 	verified []string
@@ -115,13 +114,13 @@ func summarizeChecksums(goes string, members []placement.MemberStatus, answers [
 	for _, a := range answers {
 		byNode[a.Node] = a
 	}
-	if _, hasCopies := byNode[goes]; !hasCopies {
+	staying := slices.DeleteFunc(slices.Clone(members), func(m placement.MemberStatus) bool {
+		return m.ID == goes || m.State == membership.Leaving
+	})
+	if _, hasCopies := byNode[goes]; !hasCopies || len(staying) == 0 {
 		return checksums{unneeded: true}
 	}
-	for _, m := range members {
-		if m.ID == goes || m.State == membership.Leaving {
-			continue
-		}
+	for _, m := range staying {
 		node := "node " + m.ID
 		switch a, answered := byNode[m.ID]; {
 		case !m.Reachable:
@@ -146,9 +145,4 @@ func summarizeChecksums(goes string, members []placement.MemberStatus, answers [
 		}
 	}
 	return c
-}
-
-// describeMembers joins the descriptions of members.
-func describeMembers(members []string) string {
-	return cmp.Or(strings.Join(members, "; "), "no other member stays")
 }

@@ -7,6 +7,7 @@ import (
 	"maps"
 	"net/http"
 	"slices"
+	"strings"
 	"sync"
 	"time"
 
@@ -71,11 +72,11 @@ func (h *handler) checkLastCopy(r *http.Request, id string) error {
 	if sums.unneeded || len(sums.verified) > 0 {
 		err = h.checkOtherCopies(r.Context(), id, members, sums)
 	} else {
-		err = audit.LastCopy("no member but node %s is known to have good copies (%s)", id, describeMembers(sums.failed))
+		err = audit.LastCopy("no member but node %s is known to have good copies (%s)", id, strings.Join(sums.failed, "; "))
 	}
 	if err != nil && len(sums.pending) > 0 {
 		h.runs.expireIn(id, runLife)
-		return fmt.Errorf("%w (%s), so the request must be repeated", errCheckingCopies, describeMembers(sums.pending))
+		return fmt.Errorf("%w (%s), so the request must be repeated", errCheckingCopies, strings.Join(sums.pending, "; "))
 	}
 	if err != nil {
 		h.runs.expireIn(id, 0) // the next request may follow a repair

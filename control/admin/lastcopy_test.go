@@ -167,3 +167,28 @@ func TestTwoRemovalsDoNotKeepRestartingTheRead(t *testing.T) {
 		}
 	})
 }
+
+// The member leaves only after its replacement has fetched its copies.
+func TestTheOnlyMemberCanBeReplaced(t *testing.T) {
+	const replacement = `{"id":"2","address":"127.0.0.1:5"}`
+	for _, c := range []struct {
+		method, target, body string
+		damage               []cold.DamageNote
+		want                 string
+	}{
+		{"POST", "1/replace", replacement, nil, ""},
+		{"POST", "1/replace", replacement, []cold.DamageNote{{Key: "k", Index: true, Member: "1"}}, "last-good-copy"},
+		{"DELETE", "1", "", nil, "too-few-members"},
+	} {
+		handler := admin.New(admintest.New(1, 2), admin.Options{
+			Node: "1", Secret: func() string { return secret },
+			Damage: func(context.Context) ([]cold.DamageNote, error) { return c.damage, nil },
+			CheckCopies: func(context.Context, repair.Check) ([]repair.Checked, error) {
+				return []repair.Checked{{Node: "1", Done: true}}, nil
+			},
+		})
+		if got := changeMember(t, handler, c.method, c.target, c.body); got != c.want {
+			t.Errorf("%s %s with damage %v: %q, want %q", c.method, c.target, c.damage, got, c.want)
+		}
+	}
+}
