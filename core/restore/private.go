@@ -54,7 +54,12 @@ func (p *Plan) compareBuckets(ctx context.Context, b objstore.Conditional, repla
 func (p *Plan) laterState(ctx context.Context, b objstore.Conditional, replacesRoots bool) (*stream.Machine, error) {
 	root, err := manifest.ReadRoot(ctx, b, 0)
 	if err == nil && root.Store != p.store.id.Store {
-		return nil, nil // another cluster has the store now
+		switch id, err := manifest.ReadIdentity(ctx, b); {
+		case err != nil && !cannotBeRead(err):
+			return nil, err
+		case err != nil || id.Parent != p.store.id.Store:
+			return nil, nil // the store's cluster was not restored from this one
+		}
 	}
 	if err == nil && root.State != nil {
 		if !replacesRoots && root.Cut <= p.Settings.AsOf.UnixMilli() {

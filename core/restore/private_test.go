@@ -67,6 +67,20 @@ func TestARestoreOpensNoBucketThatIsKnownToBePrivate(t *testing.T) {
 			o.Later = s
 			return copyOf(t, s, "before")
 		}, []string{"open"}},
+		"the store of a cluster that was restored from this one": {func(t *testing.T, s shared, o *restore.Options) shared {
+			next := newShared(t)
+			first := restore.Options{To: next, Node: next.options(t, faultfs.New())}
+			if _, err := restore.Restore(t.Context(), s, first); err != nil {
+				t.Fatal(err)
+			}
+			n := open(t, first.Node)
+			backUp(t, n, "restored")
+			if err := n.Close(); err != nil {
+				t.Fatal(err)
+			}
+			o.Later = next
+			return copyOf(t, s, "before")
+		}, []string{"open"}},
 		"the store of another cluster": {func(t *testing.T, s shared, o *restore.Options) shared {
 			o.Later = madePrivate(t)
 			return copyOf(t, s, "before")
