@@ -103,12 +103,12 @@ func source(store coldstore.Description, r agent.Request) []string {
 }
 
 // Build implements agent.Builder.
-func (b builder) Build(ctx context.Context, s agent.Settings, r agent.Request, own, into string, retiring func(to string) error) (string, error) {
+func (b builder) Build(ctx context.Context, s agent.Settings, r agent.Request, own, into, retired string, retiring func(to string) error) (string, error) {
 	store, next := b.cold.describe(s), host.Disk{Node: b.node, Dir: into}
-	var retired string
+	var moved string
 	var err error
 	if r.Empty || r.From != "" {
-		if retired, err = b.cold.retire(ctx, s, retiring); err != nil {
+		if moved, err = b.cold.retire(ctx, s, retiring); err != nil {
 			err = fmt.Errorf("move the objects in %s aside: %w", s["cold"], err)
 		}
 	}
@@ -119,7 +119,8 @@ func (b builder) Build(ctx context.Context, s agent.Settings, r agent.Request, o
 	case own != "" || len(r.Also) > 0:
 		err = b.recover(ctx, store, r, own, into)
 	default:
-		err = b.restore(ctx, store, r, into, retired)
+		// A repetition has moved only what the failed attempt left.
+		err = b.restore(ctx, store, r, into, cmp.Or(retired, moved))
 	}
 	if err != nil {
 		return "", explain(err)
