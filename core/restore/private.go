@@ -37,9 +37,10 @@ func (p *Plan) compareBuckets(ctx context.Context, b objstore.Conditional, repla
 	if later == nil {
 		return nil
 	}
-	stillPublic := settingsOf(later).Public
+	stillPublic, created, createdLater := settingsOf(later).Public, creationTimes(p.groups[0]), creationTimes(later)
 	s.Public = slices.DeleteFunc(s.Public, func(bucket string) bool {
 		_, public := slices.BinarySearch(stillPublic, bucket)
+		public = public && created[bucket] == createdLater[bucket] // else it is a successor of that name
 		if !public {
 			s.KeptPrivate = append(s.KeptPrivate, bucket)
 		}
@@ -47,6 +48,15 @@ func (p *Plan) compareBuckets(ctx context.Context, b objstore.Conditional, repla
 	})
 	slices.Sort(s.KeptPrivate)
 	return nil
+}
+
+// creationTimes returns when each bucket in the state of group 0 was created.
+func creationTimes(m *stream.Machine) map[string]int64 {
+	times := make(map[string]int64)
+	for _, b := range namespace.InState(m) {
+		times[b.Name] = b.Created
+	}
+	return times
 }
 
 // laterState returns the newest readable state of group 0 in a store, without its streams, or nil

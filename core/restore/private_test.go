@@ -14,15 +14,15 @@ import (
 	"ursula/core/stream"
 )
 
-// madePrivate returns a store whose backup "before" has four public buckets. In its backup "after"
-// and its checkpoints, only "open" is public.
+// madePrivate returns a store whose backup "before" has five public buckets. In its backup "after"
+// and its checkpoints, only "open" is public, and a successor of "replaced".
 func madePrivate(t *testing.T) shared {
 	t.Helper()
 	ctx, s := t.Context(), newShared(t)
 	n := open(t, s.options(t, faultfs.New()))
 	buckets := n.Buckets()
 	_, err := buckets.Configure(ctx, stream.DefaultBucket, []byte(`{"public_read":true}`))
-	for _, name := range []string{"open", "closed", "deleted"} {
+	for _, name := range []string{"open", "closed", "deleted", "replaced"} {
 		err = errors.Join(err, buckets.Create(ctx, name, namespace.Settings{PublicRead: true, MaxStreams: 7}))
 	}
 	backUp(t, n, "before")
@@ -30,7 +30,9 @@ func madePrivate(t *testing.T) shared {
 		_, failed := buckets.Configure(ctx, name, []byte(`{"public_read":false,"max_streams":8}`))
 		err = errors.Join(err, failed)
 	}
-	err = errors.Join(err, buckets.Delete(ctx, "deleted"))
+	err = errors.Join(err, buckets.Delete(ctx, "deleted"), buckets.Delete(ctx, "replaced"))
+	time.Sleep(time.Second)
+	err = errors.Join(err, buckets.Create(ctx, "replaced", namespace.Settings{PublicRead: true}))
 	backUp(t, n, "after")
 	if err := errors.Join(err, n.Close()); err != nil {
 		t.Fatal(err)
@@ -48,7 +50,7 @@ func TestARestoreOpensNoBucketThatIsKnownToBePrivate(t *testing.T) {
 		}
 		return copies
 	}
-	all := []string{"closed", "deleted", "open", stream.DefaultBucket}
+	all := []string{"closed", "deleted", "open", "replaced", stream.DefaultBucket}
 	for name, c := range map[string]struct {
 		arrange func(t *testing.T, s shared, o *restore.Options) (from shared)
 		public  []string

@@ -75,13 +75,15 @@ func printKept(w io.Writer, r *restore.Report, source coldstore.Description) {
 
 // printSettings names the buckets whose settings the operator should check.
 func printSettings(w io.Writer, s restore.Settings, drill bool) {
+	settings := "bucket settings"
 	if len(s.KeptPrivate) > 0 {
+		settings = "the other bucket settings"
 		fmt.Fprintln(w, "private: these buckets were made private or deleted later, so they are restored without public_read:", strings.Join(s.KeptPrivate, ", "))
 	}
 	if len(s.Public)+len(s.Deleting) == 0 {
 		return
 	}
-	fmt.Fprintf(w, "check: bucket settings are as of %s UTC, and any later change is undone, also for newer data\n", s.AsOf.UTC().Format(time.DateTime))
+	fmt.Fprintf(w, "check: %s are as of %s UTC, and any later change is undone, also for newer data\n", settings, s.AsOf.UTC().Format(time.DateTime))
 	if len(s.Public) > 0 {
 		fmt.Fprintln(w, "check: anybody can read these buckets once the node serves:", strings.Join(s.Public, ", "))
 	}
