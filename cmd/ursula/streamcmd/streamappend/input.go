@@ -149,10 +149,23 @@ func joinLongLines(pieces items) items {
 }
 
 // isJSONLines reports whether input that starts with head is JSON Lines: its first line is a
-// complete value, and more follows.
+// complete value, and more follows. Indented JSON has empty arrays and objects on one line too, so
+// the line after those decides.
 func isJSONLines(head []byte) bool {
 	first, rest, _ := bytes.Cut(bytes.TrimSpace(head), []byte("\n"))
-	return len(rest) > 0 && json.Valid(first)
+	if len(rest) == 0 || !json.Valid(first) {
+		return false
+	}
+	for line := range bytes.Lines(head) {
+		switch string(bytes.TrimSpace(line)) {
+		case "", "[]", "{}":
+		case "[", "{":
+			return false
+		default:
+			return true
+		}
+	}
+	return true
 }
 
 // jsonValues returns the messages of one JSON value, or of arrays and objects that follow each

@@ -39,6 +39,8 @@ func TestJSONBodyIgnoresWhiteSpaceAndHidesNoMistake(t *testing.T) {
 		"[\n 1,\n 2\n]\n[\n 3\n]\n": "[1,2,3]",
 		"\n {\n}\n\t[\n[1]\n]":      "[{\n},[1]]",
 		"[\n] [\n]":                 "",
+		"[]\n{}\n[\n 1\n]":          "[{},1]",
+		"[]\n[1]\n":                 "[[],[1]]",
 		" \n":                       "",
 		"{\"a\":1,\n\"a\":2} [\n3]": "[{\"a\":1,\n\"a\":2},3]",
 	} {
