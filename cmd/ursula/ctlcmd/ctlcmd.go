@@ -91,7 +91,7 @@ func (c *connection) clientFor(addresses ...string) (*admin.Client, error) {
 // secret returns the admin secret for some addresses. It is empty if there is none: the server then
 // says what it needs.
 func (c *connection) secret(addresses []string) string {
-	if secret := os.Getenv(secretVar); secret != "" {
+	if secret := strings.TrimSpace(os.Getenv(secretVar)); secret != "" {
 		return secret
 	}
 	file := c.secretFile

@@ -173,10 +173,10 @@ func (f *mintFlags) run(cmd *cobra.Command, rawURL string) error {
 func parseURL(rawURL string) (*url.URL, stream.Name, error) {
 	const examples = "such as https://streams.example.com/v1/stream/chat/42 or https://streams.example.com/BUCKET/STREAM"
 	u, err := url.Parse(rawURL)
-	if err != nil {
+	if err != nil && strings.Contains(rawURL, "://") {
 		return nil, "", usage.Wrap(err)
 	}
-	if u.Host == "" {
+	if err != nil || u.Host == "" {
 		return nil, "", usage.Errorf("%q is not the URL of a stream, %s", rawURL, examples)
 	}
 	if _, err := url.ParseQuery(u.RawQuery); err != nil {
