@@ -40,7 +40,7 @@ func (p *Plan) compareBuckets(ctx context.Context, b objstore.Conditional, repla
 	stillPublic, created, createdLater := settingsOf(later).Public, creationTimes(p.groups[0]), creationTimes(later)
 	s.Public = slices.DeleteFunc(s.Public, func(bucket string) bool {
 		_, public := slices.BinarySearch(stillPublic, bucket)
-		public = public && created[bucket] == createdLater[bucket] // else it is a successor of that name
+		public = public && created[bucket] == createdLater[bucket] // not a successor
 		if !public {
 			s.KeptPrivate = append(s.KeptPrivate, bucket)
 		}

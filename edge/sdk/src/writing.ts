@@ -114,12 +114,9 @@ export function headersOf(values: Record<string, string | number | undefined>): 
   );
 }
 
-const unknownField = (attrs: Attrs | undefined): string | undefined =>
-  Object.keys(attrs ?? {}).find((key) => key !== "title" && key !== "metadata");
-
-/** Refuses a field that the server would drop. */
+/** Refuses an unknown field, which a server of 0.10 would drop. */
 export function checkAttrs(attrs: Attrs | undefined): void {
-  const unknown = unknownField(attrs);
+  const unknown = Object.keys(attrs ?? {}).find((key) => key !== "title" && key !== "metadata");
   if (unknown !== undefined)
     throw new TypeError(`attributes have a title and metadata; put ${JSON.stringify(unknown)} in the metadata`);
 }
@@ -130,10 +127,7 @@ export function creationHeaders(
   { contentType, attrs, ttlSeconds, identity }: Partial<CreateOptions>,
 ): Headers {
   connection.checkTtl(ttlSeconds);
-  if (unknownField(attrs) !== undefined)
-    connection.advise(
-      "attributes have a title and metadata, and other fields are not stored. Put them in the metadata.",
-    );
+  checkAttrs(attrs);
   return headersOf({
     "Content-Type": contentType,
     "Stream-Attrs": attrs && asciiJson(attrs),

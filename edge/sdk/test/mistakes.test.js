@@ -14,13 +14,13 @@ const warningsOf = (t) => {
   return () => mock.calls.map((call) => call.arguments.join(" "));
 };
 
-test("unknown attributes, and options in the place of a prefix, are reported", async (t) => {
-  const [warnings, attrs] = [warningsOf(t), { owner: "ann" }];
+test("unknown attributes, and options in the place of a prefix, are refused", async () => {
+  const attrs = { owner: "ann" };
   const [name, anew] = [fresh(), (stream) => new Bucket(server, { token }).stream(stream)];
   await assert.rejects(anew(name).append(1, { create: { attrs } }), /put "owner" in the metadata/);
-  await anew(name).create({ contentType: json, attrs });
-  await anew(name).fork(anew(fresh()), { attrs });
-  assert.equal(warnings().filter((warning) => warning.includes("other fields are not stored")).length, 2);
+  await assert.rejects(anew(name).create({ contentType: json, attrs }), /put "owner" in the metadata/);
+  await anew(name).create({ contentType: json });
+  await assert.rejects(anew(name).fork(anew(fresh()), { attrs }), /put "owner" in the metadata/);
   for (const method of ["list", "listDeleted", "watch"]) await assert.rejects(bucket[method]({ prefix: name }).next(), /the prefix is a string/);
 });
 

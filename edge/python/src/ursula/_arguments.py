@@ -37,7 +37,7 @@ def whole[T](number: T) -> T | int:
 
 
 def checked_attrs(attrs: Mapping[str, object]) -> dict[str, object]:
-    """Refuse the fields that the server would drop."""
+    """Refuse unknown fields, which a server of 0.10 would drop."""
     if unknown := sorted(attrs.keys() - {"title", "metadata"}):
         raise ValueError(f"attributes are a title and metadata; put {unknown} in that")
     return dict(attrs)
