@@ -25,7 +25,7 @@ func (w writer) copies() []copied {
 
 // run copies a stream within a server. A checkpoint belongs to the source's URL, and the server's
 // port changes. So the source has a fixed host, which the command reaches with the server as its
-// proxy.
+// proxy. Without authentication, the server answers under that host only with --insecure.
 func (c copied) run(t *testing.T, server string, flags ...string) {
 	t.Helper()
 	env := []string{"HTTP_PROXY=" + server, "NO_PROXY=", "no_proxy="}
@@ -37,7 +37,7 @@ func (c copied) run(t *testing.T, server string, flags ...string) {
 // deletes none.
 func TestCopiesAreContinued(t *testing.T) {
 	eachFrom(t, 4, func(t *testing.T, dir string) {
-		url := harness.Start(t, harness.Config{Dir: filepath.Join(dir, "data")}).URL()
+		url := harness.Start(t, harness.Config{Dir: filepath.Join(dir, "data"), Args: []string{"--insecure"}}).URL()
 		w := writer{t: t, client: wire.New(url)}
 		for _, c := range append(writer{folder: inBucket}.copies(), writer{folder: onDisk}.copies()...) {
 			before := w.ask(c.copy).Body
