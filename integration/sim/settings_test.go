@@ -120,7 +120,7 @@ func undrawnSettings() map[string][]string {
 			"listen", "admin-listen", "health-listen", "admin-hosts", "public-url", "data", "node-id",
 		},
 		"the simulation has no TLS; the tests on real processes cover it": {
-			"tls-cert", "tls-key", "cluster-cert", "cluster-key", "cluster-ca",
+			"tls-cert", "tls-key", "cluster-cert", "cluster-key", "cluster-ca", "cluster-insecure",
 		},
 		"the simulation has no authentication; the tests on real processes cover it": {
 			"auth", "insecure", "auth-tokens", "policy", "url-key", "trusted-proxies", "trusted-scrapers",

@@ -65,7 +65,8 @@ func TestAnExpiredKeyIsReportedWithTheFailureOfItsRefresh(t *testing.T) {
 	})
 	store := double(t, s3.Options{}, refuseOldKey)
 	_ = store.Put(t.Context(), "a.bin", []byte("x")) // the first request only fetches the key
-	for range 2 {                                    // the SDK does not repeat the refresh for a minute
+	// The SDK does not repeat the refresh for a minute.
+	for range 2 {
 		if err := store.Put(t.Context(), "a.bin", []byte("x")); err == nil || !strings.Contains(err.Error(), "the role is gone") {
 			t.Errorf("got %v, want the cause", err)
 		}
