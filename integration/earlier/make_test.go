@@ -54,7 +54,7 @@ func TestMake(t *testing.T) {
 func makeNode(t *testing.T, name string) {
 	all, store := t.TempDir(), makeBucket(t)
 	copyDir(t, store.Dir, filepath.Join(all, "bucket"))
-	server := rebuild.Start(t, store, harness.Config{Args: small})
+	server := rebuild.Start(t, store, harness.Config{Args: append(small, "--insecure")})
 	leaveStore(t, server, store)
 	// The restored streams are then in the index and in snapshots, and the later ones in the
 	// journal.
@@ -110,7 +110,7 @@ func fileWith(dir, text string) (found string) {
 // makeBucket returns the store of a cluster that is gone. Its groups have been split.
 func makeBucket(t *testing.T) s3server.Store {
 	t.Helper()
-	args := append(small, "--groups", "3", "--cold-interval", "2s", "--backup-interval", "24h")
+	args := append(small, "--insecure", "--groups", "3", "--cold-interval", "2s", "--backup-interval", "24h")
 	c := cluster.Start(t, cluster.Config{Nodes: 4, S3: s3server.Start(t), Args: args})
 	client := wire.Over(c.Node(1).URL(), repeating{})
 	writer{t, client, inBucket}.fill(c.Node(1).URL())

@@ -68,7 +68,7 @@ POST    news                                  401    403    403    204   403    
 FORK    chat/a                                401    403    201    201   403      403
 FORK    secret/b                              401    403    404    201   403      403
 FORK    secret/missing                        401    403    404    404   403      403
-FORK    news                                  401    403    201    201   403      403
+FORK    news                                  401    403    403    201   403      403
 SUB     writer-1 "streams":["chat/a"]         401    403    201    200   403      403
 SUB     writer-2 "streams":["secret/b"]       401    403    404    201   403      403
 SUB     writer-3 "pattern":"chat/**"          401    403    201    200   403      403

@@ -41,7 +41,7 @@ func openServerWith(t *testing.T, policy access.Policy, changes ...func(*config.
 
 // send asks the public handler and returns the status.
 func send(s *Server, method, target, body string) int {
-	r := httptest.NewRequest(method, target, strings.NewReader(body))
+	r := httptest.NewRequest(method, "http://127.0.0.1"+target, strings.NewReader(body))
 	r.Header.Set("Content-Type", "text/plain")
 	w := httptest.NewRecorder()
 	s.public.Server.Handler.ServeHTTP(w, r)
