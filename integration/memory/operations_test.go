@@ -125,7 +125,11 @@ func (s *site) heap(server *harness.Server) (live, counted float64) {
 			s.t.Fatalf("%v does not answer, and may have been killed: %v", server, err)
 		}
 	}
-	return server.Metric("go_memstats_heap_alloc_bytes"), server.Metric("ursula_hot_bytes") + server.Metric("ursula_state_memory_bytes") +
+	live = server.Metric("go_memstats_heap_alloc_bytes")
+	if *throughEdge && server == s.servers[0] {
+		return live, 0 // an edge has no streams
+	}
+	return live, server.Metric("ursula_hot_bytes") + server.Metric("ursula_state_memory_bytes") +
 		server.Metric("ursula_lists_memory_bytes")
 }
 

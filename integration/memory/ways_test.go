@@ -28,7 +28,7 @@ func newTransport(http2 bool) *http.Transport {
 
 // startWithEdge starts three nodes and an edge with one program, and returns the edge first.
 func startWithEdge(t *testing.T, program string, args ...string) []*harness.Server {
-	c := cluster.Start(t, cluster.Config{Binary: program, Edges: 1, Args: args})
+	c := cluster.Start(t, cluster.Config{Binary: program, Edges: 1, Args: args, EdgeArgs: []string{"--pprof"}})
 	if err := c.Edges()[0].WithBinary(program).Revive(t.Context()); err != nil {
 		t.Fatal(err)
 	}
