@@ -28,8 +28,7 @@ func newConfigCheckCommand() *cobra.Command {
 		Example: "  ursula config check serve --node-id 1 --data /var/lib/ursula",
 		Args:    usage.Args(cobra.NoArgs),
 		RunE: func(cmd *cobra.Command, _ []string) error {
-			loaded, err := config.Load(cmd.Flags())
-			printWarnings(cmd.ErrOrStderr(), loaded.Warnings)
+			loaded, err := loadAndWarn(cmd)
 			if err != nil {
 				return err
 			}
@@ -47,8 +46,7 @@ func newConfigCheckCommand() *cobra.Command {
 		Example: "  ursula config check edge --nodes 10.0.0.1:5437 --auth tokens --auth-tokens tokens.toml",
 		Args:    usage.Args(cobra.NoArgs),
 		RunE: func(cmd *cobra.Command, _ []string) error {
-			loaded, err := config.Load(cmd.Flags())
-			printWarnings(cmd.ErrOrStderr(), loaded.Warnings)
+			loaded, err := loadAndWarn(cmd)
 			if err != nil {
 				return err
 			}

@@ -85,6 +85,13 @@ func newConfigCommand() *cobra.Command {
 	}, newConfigPrintCommand(), newConfigCheckCommand())
 }
 
+// loadAndWarn loads the settings of a command, and prints their warnings, also after an error.
+func loadAndWarn(cmd *cobra.Command) (config.Loaded, error) {
+	loaded, err := config.Load(cmd.Flags())
+	printWarnings(cmd.ErrOrStderr(), loaded.Warnings)
+	return loaded, err
+}
+
 func newConfigPrintCommand() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:     "print",
@@ -92,8 +99,7 @@ func newConfigPrintCommand() *cobra.Command {
 		Example: "  ursula config print --hot-bytes 1GiB > ursula.toml",
 		Args:    usage.Args(cobra.NoArgs),
 		RunE: func(cmd *cobra.Command, _ []string) error {
-			loaded, err := config.Load(cmd.Flags())
-			printWarnings(cmd.ErrOrStderr(), loaded.Warnings)
+			loaded, err := loadAndWarn(cmd)
 			if err != nil {
 				return err
 			}
