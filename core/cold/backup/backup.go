@@ -27,6 +27,7 @@ import (
 	"ursula/core/cold/search"
 	"ursula/core/objstore"
 	"ursula/core/replication/forward"
+	"ursula/core/replication/group"
 	"ursula/core/stream"
 )
 
@@ -332,7 +333,21 @@ func (m *Manager) update(ctx context.Context, name string, guard *stream.Metadat
 	return err
 }
 
-func (m *Manager) updateGroup(ctx context.Context, group uint32, name string, guard *stream.MetadataBatch, apply change) error {
+// maxUpdates limits the attempts of updateGroup.
+const maxUpdates = 4
+
+// updateGroup applies a change to a group's note. It starts again if a change of leader leaves the
+// outcome unknown, because the user would otherwise be left with a part of a backup.
+func (m *Manager) updateGroup(ctx context.Context, id uint32, name string, guard *stream.MetadataBatch, apply change) (err error) {
+	for range maxUpdates {
+		if err = m.compareAndSet(ctx, id, name, guard, apply); !errors.Is(err, group.ErrUnknownOutcome) || ctx.Err() != nil {
+			break
+		}
+	}
+	return err
+}
+
+func (m *Manager) compareAndSet(ctx context.Context, group uint32, name string, guard *stream.MetadataBatch, apply change) error {
 	notes, err := m.notes(ctx, group, cold.BackupNotes+name)
 	if err != nil {
 		return err

@@ -17,6 +17,7 @@ import (
 	"ursula/core/cold/manifest"
 	"ursula/core/objstore/dirstore"
 	"ursula/core/replication/forward"
+	"ursula/core/replication/group"
 	"ursula/core/storage/vfs/faultfs"
 	"ursula/core/stream"
 )
@@ -28,6 +29,9 @@ type groups struct {
 	random  *rand.Rand
 	version uint64
 	notes   [3]forward.Entry
+	// elections counts the next commits of each group that end with an unknown outcome. Half of
+	// them take effect.
+	elections [3]int
 }
 
 func (g *groups) delay() {
@@ -55,10 +59,21 @@ func (g *groups) Metadata(_ context.Context, group uint32, prefix string) ([]for
 	return nil, nil
 }
 
-func (g *groups) Commit(_ context.Context, group uint32, c *stream.Command) error {
+func (g *groups) Commit(_ context.Context, id uint32, c *stream.Command) error {
 	g.delay()
 	g.mu.Lock()
 	defer g.mu.Unlock()
+	if g.elections[id] == 0 {
+		return g.apply(id, c)
+	}
+	g.elections[id]--
+	if g.random.IntN(2) == 0 {
+		g.apply(id, c)
+	}
+	return group.ErrUnknownOutcome
+}
+
+func (g *groups) apply(group uint32, c *stream.Command) error {
 	if c.Metadata.Checks[0].Version != g.notes[group].Version {
 		return stream.ErrMetadataConflict
 	}
@@ -103,6 +118,22 @@ func race(t *testing.T, first, second func(*backup.Manager) error, check func(fi
 
 func create(request string) func(*backup.Manager) error {
 	return func(m *backup.Manager) error { return m.CreateBackup(context.Background(), "same", request) }
+}
+
+func TestChangesOfLeaderLeaveNoPartialBackup(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		for seed := range uint64(50) {
+			g := &groups{random: rand.New(rand.NewPCG(seed, 0)), elections: [3]int{1, 3, 2}}
+			m := &backup.Manager{Groups: g, Kick: func() {}}
+			if err := create("a")(m); err != nil || g.owners() != "aaa" {
+				t.Fatalf("seed %d: CreateBackup returned %v, and the groups have the notes %s", seed, err, g.owners())
+			}
+			g.elections = [3]int{2, 1, 3}
+			if err := m.DeleteBackup(t.Context(), "same"); err != nil || g.owners() != "---" {
+				t.Fatalf("seed %d: DeleteBackup returned %v, and the groups have the notes %s", seed, err, g.owners())
+			}
+		}
+	})
 }
 
 func TestOneOfTwoConcurrentCreationsWins(t *testing.T) {
