@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"log/slog"
+	"math/bits"
 	"sync"
 	"time"
 
@@ -16,6 +17,7 @@ const (
 	maxFailures   = 3                // consecutive failures that open the breaker
 	maxTrialPause = 15 * time.Second // longest pause between trial calls
 	trialPatience = 2 * time.Second  // how long a trial without an answer delays the next, at first
+	maxUnlogged   = 64               // failed trials between two log entries, in a long outage
 )
 
 // breaker is a circuit breaker. It protects a store that fails or hangs, and the callers that would
@@ -27,6 +29,9 @@ const (
 //
 // A trial that hangs delays the next by trialPatience, which doubles with each trial in flight, up
 // to maxTrialPause.
+//
+// The cause of an outage can change, so the 1st, 2nd, 4th and so on of its failed trials are
+// logged, and then one in maxUnlogged.
 type breaker struct {
 	log   *slog.Logger
 	slots chan struct{} // one element for each call in flight, except a trial
@@ -114,17 +119,25 @@ func (b *breaker) admit(now time.Time) (permit, error) {
 // release records the outcome of a call, and frees its slot.
 func (b *breaker) release(p permit, v verdict, err error) {
 	b.mu.Lock()
-	changed, since := p.period == b.period && b.record(v, err), b.since
+	isCurrent := p.period == b.period
+	changed, since := isCurrent && b.record(v, err), b.since
+	failedTrials := b.failures - maxFailures
 	b.mu.Unlock()
 	switch {
 	case changed && v == success:
 		b.log.Info("object store: it answers again", "after", time.Since(since).Round(time.Second))
 	case changed:
 		b.log.Warn("object store: unavailable; calls fail at once until it answers", "error", err)
+	case isCurrent && p.trial && v == failure && isLogged(failedTrials):
+		b.log.Warn("object store: still unavailable", "for", time.Since(since).Round(time.Second), "error", err)
 	}
 	if !p.trial {
 		<-b.slots
 	}
+}
+
+func isLogged(failedTrials int) bool {
+	return bits.OnesCount(uint(failedTrials)) == 1 || failedTrials%maxUnlogged == 0
 }
 
 // record updates the state, and reports whether the breaker opened or closed. b.mu is held.

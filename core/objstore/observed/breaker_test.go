@@ -5,6 +5,9 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"log/slog"
+	"slices"
+	"strings"
 	"sync"
 	"testing"
 	"testing/synctest"
@@ -83,6 +86,31 @@ func TestRefusalSaysSinceWhenAndWhy(t *testing.T) {
 		const want = "object store is unavailable since 2000-01-01T00:01:00Z: get a.x: object store is unavailable: 503"
 		if !errors.Is(err, objstore.ErrUnavailable) || err.Error() != want {
 			t.Errorf("%v\nwant\n%s", err, want)
+		}
+	})
+}
+
+func TestLaterCausesOfAnOutageAreLogged(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		var log strings.Builder
+		s := newStore(refuses)
+		b := observed.New(s, observed.Options{Breaker: true, Log: slog.New(slog.NewTextHandler(&log, nil))})
+		for range 3 {
+			_ = get(t.Context(), b)
+		}
+		var logged []int
+		for trial := 1; trial <= 200; trial++ {
+			cause := fmt.Sprint("cause ", trial)
+			s.behave(func(context.Context) error { return fmt.Errorf("%w: %s", objstore.ErrUnavailable, cause) })
+			time.Sleep(time.Minute)
+			_, _ = get(t.Context(), b), get(t.Context(), b) // the second is rejected
+			if strings.Contains(log.String(), cause) {
+				logged = append(logged, trial)
+			}
+		}
+		want := []int{1, 2, 4, 8, 16, 32, 64, 128, 192}
+		if !slices.Equal(logged, want) || strings.Count(log.String(), "\n") != 1+len(want) {
+			t.Errorf("logged the trials %v, want %v:\n%s", logged, want, &log)
 		}
 	})
 }
