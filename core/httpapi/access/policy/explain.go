@@ -16,6 +16,11 @@ func (g *Grants) Explain(err error, op access.Operation, name string) error {
 		return err
 	}
 	granted := describe(cmp.Or(g.scope.Bucket, DefaultBucket)+"/"+g.scope.Stream, g.scope.Prefix)
+	if op == access.ReadAll && g.scope.Prefix && name == g.prefix.name+"**" && !g.inPrefix(name) {
+		reason := fmt.Sprintf("the signed URL covers whole segments of %s, but the request would also match %.256q: "+
+			"list or follow the prefix %.256q instead, with the same token", granted, g.scope.Stream+"x", g.scope.Stream+"/")
+		return &access.Uncovered{Err: err, Reason: reason}
+	}
 	needed := "another kind of credential"
 	switch op {
 	case access.Read, access.Append, access.Create, access.Delete:

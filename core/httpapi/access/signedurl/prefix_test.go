@@ -36,8 +36,11 @@ func TestAPrefixClaimMatchesWholeSegments(t *testing.T) {
 				t.Errorf("%s with %s: %v, want %v", question, prefix, got, want)
 			}
 		}
-		if err := grants.Explain(access.ErrDenied, access.ReadAll, "docs/"+prefix+"**"); strings.Contains(err.Error(), "whole segments") != (itself == nil) {
+		if err := grants.Explain(access.ErrDenied, access.ReadAll, "docs/"+prefix+"**"); strings.Contains(err.Error(), `follow the prefix "run/1/" instead`) != (itself == nil) {
 			t.Errorf("a listing of %s: %v", prefix, err)
+		}
+		if err := grants.Explain(access.ErrHidden, access.Read, "docs/run/10"); strings.Contains(err.Error(), "whole segments") != (itself == nil) {
+			t.Errorf("a read of run/10 with %s: %v", prefix, err)
 		}
 		if !grants.Signed() {
 			t.Error("the token would be missing from the Location of a new stream")
