@@ -143,9 +143,9 @@ func (p *Policy) parseURLKeys(text []byte) (signedurl.Keys, error) {
 
 // authenticators returns one for each kind of credential that the configuration names.
 func (p *Policy) authenticators(c *config.Access) (all []guard.Authenticator, err error) {
-	var tokens func() *tokenfile.Tokens // nil without auth-tokens
 	if c.Tokens != "" {
-		if tokens, err = open(p, "auth-tokens", c.Tokens, p.parseTokens); err != nil {
+		tokens, err := open(p, "auth-tokens", c.Tokens, p.parseTokens)
+		if err != nil {
 			return nil, err
 		}
 		all = append(all, func(token string, _ time.Time) (*policy.Principal, error) { return tokens().Find(token), nil })
@@ -171,13 +171,7 @@ func (p *Policy) authenticators(c *config.Access) (all []guard.Authenticator, er
 			Changed:       func() { p.Guard.Reset() },
 			Log:           p.log,
 		})
-		all = append(all, func(token string, now time.Time) (*policy.Principal, error) {
-			who, err := p.issuer.Verify(token, now)
-			if who != nil && tokens != nil {
-				who.Namesake = tokens().HasSubject(who.Subject)
-			}
-			return who, err
-		})
+		all = append(all, p.issuer.Verify)
 	}
 	return append(all, unknown(c)), nil
 }

@@ -3,8 +3,6 @@ package policy_test
 import (
 	"strings"
 	"testing"
-
-	"ursula/core/httpapi/access"
 )
 
 func TestARuleForOneSubjectNamesItsKindOfCredential(t *testing.T) {
@@ -24,26 +22,21 @@ func TestARuleForOneSubjectNamesItsKindOfCredential(t *testing.T) {
 	}
 }
 
-func TestTheSubjectVariableOfARuleForBothKindsIsTheTokens(t *testing.T) {
-	r := parse(t, `
-allow = [
-  {subject = "*", may = "read", streams = ["users/{subject}/**", "lobby"], subscriptions = "{subject}:*"},
-  {subject = "*", may = "read", bucket = "{subject}", streams = "**"},
-  {credential = "jwt", may = "read", streams = "guests/{subject}"},
-  {claims = {verified = true}, may = "read", streams = "verified/{subject}"},
-]`)
-	for _, c := range []struct {
-		op       access.Operation
-		name     string
-		namesake bool // a namesake is allowed too
-	}{
-		{access.Read, "v1/users/ann/a", false}, {access.Read, "ann/a", false}, {access.Subscribe, "v1/__ds/subscriptions/ann:a", false},
-		{access.Read, "v1/lobby", true}, {access.Read, "v1/guests/ann", true}, {access.Read, "v1/verified/ann", true},
+func TestARuleWithTheSubjectVariableNamesItsKindOfCredential(t *testing.T) {
+	for grant, want := range map[string]string{
+		"streams = ['lobby', 'users/{subject}/**']":         `{subject} in "users/{subject}" may be a token`,
+		"bucket = '{subject}'\nstreams = '**'":              `{subject} in "{subject}"`,
+		"streams = 'a'\nsubscriptions = '{subject}:*'":      `{subject} in "{subject}:*"`,
+		"streams = 'a'\nbucket-subscriptions = '{subject}'": `{subject} in "{subject}"`,
+		"streams = ['lobby', 'tenants/{claims.tenant}/**']": "",
 	} {
-		who := holder(t, `{"sub":"ann","verified":true}`)
-		for _, who.Namesake = range []bool{false, true} {
-			if err := r.Grants(who).Decide(c.op, c.name); (err == nil) != (c.namesake || !who.Namesake) {
-				t.Errorf("%s %s, namesake %t: %v", c.op, c.name, who.Namesake, err)
+		for who, isAmbiguous := range map[string]bool{
+			"subject = '*'": true, "group = 'a'": true,
+			"credential = 'jwt'": false, "credential = ['token', 'jwt']": false, "claims = {verified = true}": false,
+		} {
+			err := parse(t, "[[allow]]\nmay = 'read'\n"+who+"\n"+grant).CheckKinds()
+			if (err != nil) != (isAmbiguous && want != "") || err != nil && !strings.Contains(err.Error(), want) {
+				t.Errorf("%s, %s: %v", who, grant, err)
 			}
 		}
 	}

@@ -195,7 +195,7 @@ concurrent = 3
 }
 
 func TestTheDocumentedFileIsValid(t *testing.T) {
-	for _, page := range []string{"docs/operate/access.md", "docs/reference/access.md"} {
+	for page, kind := range map[string]policy.Kind{"docs/operate/access.md": policy.FileToken, "docs/reference/access.md": policy.JWT} {
 		text, err := os.ReadFile("../../../../" + page)
 		if err != nil {
 			t.Fatal(err)
@@ -203,7 +203,10 @@ func TestTheDocumentedFileIsValid(t *testing.T) {
 		_, example, _ := strings.Cut(string(text), "```toml\n")
 		example, _, _ = strings.Cut(example, "```")
 		r := parse(t, example)
-		if err := r.Grants(&policy.Principal{Subject: "ann"}).Decide(access.Append, "v1/users/ann/notes"); err != nil {
+		if err := r.CheckKinds(); err != nil {
+			t.Errorf("%s: %v", page, err)
+		}
+		if err := r.Grants(&policy.Principal{Kind: kind, Subject: "ann"}).Decide(access.Append, "v1/users/ann/notes"); err != nil {
 			t.Errorf("%s: a user's own tree: %v", page, err)
 		}
 	}

@@ -72,7 +72,7 @@ func (r *Rules) Grants(who *Principal) *Grants {
 	g.streams, g.public = append(g.streams, r.public...), len(r.public)
 	for i := range r.allow {
 		if rule := &r.allow[i]; who != nil && rule.who.matches(who) {
-			g.add(rule, who.seenBy(&rule.who))
+			g.add(rule, who)
 		}
 	}
 	return g

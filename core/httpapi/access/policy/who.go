@@ -125,10 +125,6 @@ type Principal struct {
 	Claims  claims.Set // the claims of an identity provider's JWT
 	Until   time.Time  // the credential expires then; zero: never
 
-	// Namesake is set for a JWT whose subject is also in the token file. Only rules for JWTs then
-	// have a value for {subject}.
-	Namesake bool
-
 	// Scope is nil unless the credential is a signed URL. For a signed URL, this field holds all
 	// permissions of the principal: the policy file's rules grant no others.
 	Scope *SignedScope

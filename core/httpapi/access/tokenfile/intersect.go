@@ -8,10 +8,9 @@ import (
 )
 
 // Intersect returns the tokens that t and other both have for the same subject. Each gets the
-// common groups and the earlier expiry. HasSubject answers as for t, because a subject that is
-// missing from other would pass its rights to a namesake.
+// common groups and the earlier expiry.
 func (t *Tokens) Intersect(other *Tokens) *Tokens {
-	both, holders := &Tokens{subjects: t.subjects}, other.holders()
+	both, holders := new(Tokens), other.holders()
 	for hash, who := range t.holders() {
 		still := holders[hash]
 		if still.Subject != who.Subject {

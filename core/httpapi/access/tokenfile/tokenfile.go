@@ -48,10 +48,7 @@ func (e Entry) TOML() ([]byte, error) {
 }
 
 // Tokens holds the parsed entries of a token file.
-type Tokens struct {
-	known    []token
-	subjects map[string]bool
-}
+type Tokens struct{ known []token }
 
 type token struct {
 	hash [sha256.Size]byte
@@ -85,7 +82,7 @@ func Parse(text []byte) (*Tokens, error) {
 	if len(written.Token) != len(f.Token) {
 		return nil, errors.New("write [[token]] in lower case")
 	}
-	t := &Tokens{subjects: make(map[string]bool)}
+	t := &Tokens{}
 	for i, e := range f.Token {
 		known, err := e.token()
 		if e.Expires.IsZero() && written.Token[i].Expires != nil {
@@ -95,7 +92,6 @@ func Parse(text []byte) (*Tokens, error) {
 			return nil, fmt.Errorf("[[token]] %d: %w", i+1, err)
 		}
 		t.known = append(t.known, known)
-		t.subjects[e.Subject] = true
 	}
 	return t, nil
 }
@@ -138,6 +134,3 @@ func (t *Tokens) Find(text string) *policy.Principal {
 	}
 	return found
 }
-
-// HasSubject reports whether the file has a token for a subject, even an expired one.
-func (t *Tokens) HasSubject(subject string) bool { return t.subjects[subject] }
