@@ -183,8 +183,13 @@ func commonLength(a, b string) int {
 	return row[len(b)]
 }
 
-// originWarnings reports the items of cors-origin that are well-formed and allow no page.
+// originWarnings reports the items of cors-origin that are well-formed and allow no page, or that
+// open the streams to every page.
 func (c Config) originWarnings() (warnings []string) {
+	if c.Access.Auth == AuthNone && slices.Equal(c.CORSOrigins(), []string{httpapi.AllOrigins}) {
+		warnings = append(warnings, "cors-origin is * without auth, so every web page that a user of this server opens can read and delete all streams: "+
+			"remove the setting, or name the origins of your pages")
+	}
 	for _, origin := range c.CORSOrigins() {
 		if _, err := origins.Normalize(origin); err != nil && !errors.Is(err, origins.ErrSyntax) && origin != httpapi.AllOrigins {
 			u, _ := url.Parse(origin) // Normalize has parsed it
