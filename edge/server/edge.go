@@ -39,6 +39,7 @@ type Options struct {
 	ID        string            // id from transport.EdgeID
 	Addresses []string          // addresses of some nodes
 	Origin    membership.Origin // the only cluster to accept, from a SuccessorError
+	Waiting   func(error)       // see view.Options
 
 	Dial func(ctx context.Context, address string) (net.Conn, error)
 	TLS  *nodetls.Files
@@ -77,7 +78,7 @@ func New(o Options) (_ *Edge, err error) {
 	if err != nil {
 		return nil, fmt.Errorf("connect to the cluster: %w", err)
 	}
-	e.View = view.New(view.Options{Nodes: nodes{o.ID, e.Links}, Addresses: o.Addresses, Origin: o.Origin, Log: o.Log})
+	e.View = view.New(view.Options{Nodes: nodes{o.ID, e.Links}, Addresses: o.Addresses, Origin: o.Origin, Log: o.Log, Waiting: o.Waiting})
 	e.Objects = objecthttp.NewClient(objecthttp.ClientOptions{Dial: e.Links.Dialer(rpc.ServiceReads)})
 	e.ctx, e.stop = context.WithCancel(context.Background())
 	return e, nil

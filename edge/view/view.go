@@ -36,6 +36,7 @@ type Options struct {
 	Addresses []string // seed nodes, used while no member answers
 	Log       *slog.Logger
 	Origin    membership.Origin // if set, Find accepts only this cluster and those that replace it
+	Waiting   func(error)       // if set, Find calls it with each new reason for its wait
 }
 
 // View holds the newest member list and placement. It is safe for concurrent use, except that Find
@@ -99,6 +100,9 @@ func (v *View) Find(ctx context.Context) error {
 		if text := err.Error(); text != last && ctx.Err() == nil {
 			last = text
 			v.options.Log.Warn("waiting for the cluster's member list", "error", err)
+			if v.options.Waiting != nil {
+				v.options.Waiting(err)
+			}
 		}
 		if err := backoff.Sleep(ctx, refreshEvery); err != nil {
 			return err

@@ -80,16 +80,24 @@ func TestTheViewFollowsTheCluster(t *testing.T) {
 }
 
 func TestAnEdgeWaitsForAnOlderCluster(t *testing.T) {
-	c := &cluster{nodes: map[string]string{"a": "1"}, list: list(1, at("1", "a"))}
-	c.list.Decided = feature.Oldest - 1
-	v := New(Options{Nodes: c, Addresses: []string{"a"}, Log: slog.New(slog.DiscardHandler)})
-	if err := v.search(t.Context()); err == nil || !strings.Contains(err.Error(), "has feature version 8") || v.List().Version != 0 {
-		t.Errorf("got the error %v and the list %+v, want a refusal", err, v.List())
-	}
-	c.list = list(2, at("1", "a"))
-	if err := v.search(t.Context()); err != nil || v.List().Version != 2 {
-		t.Errorf("after the upgrade: got the error %v and the list %+v", err, v.List())
-	}
+	synctest.Test(t, func(t *testing.T) {
+		c := &cluster{nodes: map[string]string{"a": "1"}, list: list(1, at("1", "a"))}
+		c.list.Decided = feature.Oldest - 1
+		var v *View
+		var reason error
+		v = New(Options{Nodes: c, Addresses: []string{"a"}, Log: slog.New(slog.DiscardHandler), Waiting: func(err error) {
+			if reason = err; v.List().Version != 0 {
+				t.Errorf("adopted the list %+v", v.List())
+			}
+			c.list = list(2, at("1", "a"))
+		}})
+		if err := v.Find(t.Context()); err != nil || v.List().Version != 2 {
+			t.Errorf("after the upgrade: got the error %v and the list %+v", err, v.List())
+		}
+		if reason == nil || !strings.Contains(reason.Error(), "has feature version 8") {
+			t.Errorf("waited because of %v, want the feature version", reason)
+		}
+	})
 }
 
 // TestTheAgeOfTheView grows from the last answer on, and not while members say nothing new.

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"io"
 	"net/http"
+	"strings"
 
 	"ursula/cmd/ursula/config"
 	"ursula/control/cluster"
@@ -42,6 +43,9 @@ func (e *edge) start(ctx context.Context) (err error) {
 		Uncompressed: c.Compress == config.CompressOff,
 		ShortOfCPU:   e.env.ShortOfCPU,
 		Log:          e.log,
+		Waiting: func(err error) {
+			e.state.At("waiting for the cluster: " + strings.ReplaceAll(err.Error(), "\n", "; "))
+		},
 	})
 	if err != nil {
 		return err
