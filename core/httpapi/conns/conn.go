@@ -38,6 +38,7 @@ type Conn struct {
 	state     atomic.Int64
 	inHead    atomic.Bool  // net/http is waiting for the head of a request
 	head      atomic.Int64 // see Buffered
+	unread    unread
 	lingering atomic.Bool
 	request   atomic.Int32 // the phase of net/http's current request, such as arriving
 	onClose   atomic.Pointer[func()]
@@ -203,6 +204,7 @@ func TrackState(conn net.Conn, state http.ConnState) {
 	c.inHead.Store(state == http.StateNew || state == http.StateIdle)
 	if state == http.StateIdle || state == http.StateHijacked {
 		c.releaseHead()
+		c.resetUnread()
 	}
 	c.trackRequest(state)
 	switch state {

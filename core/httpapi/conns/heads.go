@@ -11,9 +11,15 @@ const freeHead = 4 << 10
 var errNoMemory = errors.New("the heads of other requests have used up their memory")
 
 // Read implements net.Conn. It fails if net/http is reading request headers beyond freeHead while
-// Options.HeadBytes is exhausted.
+// Options.HeadBytes is exhausted, and may wait while Options.UnreadBytes is.
 func (c *Conn) Read(p []byte) (int, error) {
+	if c.readsAhead() {
+		c.awaitHandlers()
+	}
 	n, err := c.TCPConn.Read(p)
+	if c.readsAhead() {
+		c.readAhead(n)
+	}
 	if c.inHead.Load() && c.Buffered(n) && c.listener.heads.Load() > c.listener.options.HeadBytes {
 		// This error makes net/http close the connection.
 		return 0, &net.OpError{Op: "read", Net: "tcp", Err: errNoMemory}

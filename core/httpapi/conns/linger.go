@@ -19,13 +19,18 @@ const (
 
 // TrackRequests wraps the handler of an http.Server that uses Context and TrackState. It lets
 // Conn.Close tell the refusal of a request that is still arriving, which must reach the client,
-// from the abort of a running handler, which must take effect at once.
+// from the abort of a running handler, which must take effect at once. It also counts what handlers
+// read, for Options.UnreadBytes.
 func TrackRequests(next http.Handler) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		if c := From(r.Context()); c != nil {
 			c.request.Store(handling)
+			c.unread.isHTTP1.Store(r.ProtoMajor == 1)
 			if r.ProtoMajor == 1 && r.ContentLength != 0 {
 				defer c.request.CompareAndSwap(handling, arriving) // fails after a hijack
+			} else if r.ContentLength != 0 {
+				body := c.countBody(r)
+				defer func() { _ = body.Close() }()
 			}
 		}
 		next.ServeHTTP(w, r)

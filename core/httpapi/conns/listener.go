@@ -32,6 +32,12 @@ type Options struct {
 	// closed. It requires TrackState. 0 means no limit.
 	HeadBytes int64
 
+	// UnreadBytes limits the total memory for HTTP/2 bodies that net/http has received and handlers
+	// have not read, not counting 4 KiB and one read of each connection. Window is the most that
+	// one connection can hold. They require TrackState and TrackRequests. 0 means no limit.
+	UnreadBytes int64
+	Window      int
+
 	// Refusal is the complete HTTP response to a connection above the limit.
 	Refusal []byte
 
@@ -56,8 +62,9 @@ type Listener struct {
 	closing sync.Once
 	closed  chan struct{}
 
-	count Stats
-	heads atomic.Int64 // see Options.HeadBytes
+	count  Stats
+	heads  atomic.Int64 // see Options.HeadBytes
+	unread atomic.Int64 // see Options.UnreadBytes
 
 	mu     sync.Mutex
 	conns  []*Conn

@@ -37,6 +37,10 @@ const (
 	// fails because the connection has just been closed.
 	keepUsed = 250 * time.Millisecond
 
+	// maxFrame is the size of the largest HTTP/2 frame that a client may send, and the protocol's
+	// default. A connection keeps a buffer for the largest frame that it has read.
+	maxFrame = 16 << 10
+
 	// adminConnections is the connection limit of the admin port. The port for health checks has
 	// the same limit.
 	adminConnections = 32
@@ -128,6 +132,7 @@ type PublicOptions struct {
 	Connections    func() int           // returns the current limit on open connections
 	HeaderBytes    int
 	ReceiveWindow  int   // see httpapi.ReceiveWindow
+	UnreadBytes    int64 // see conns.Options.UnreadBytes
 	AllHeaderBytes int64 // see conns.Options.HeadBytes
 	Lean           bool  // serve small requests with package lean, unless there is TLS
 }
@@ -166,6 +171,7 @@ func (p Ports) Public(o PublicOptions) *Public {
 			MaxConcurrentStreams:          httpapi.MaxStreams,
 			MaxReceiveBufferPerConnection: o.ReceiveWindow,
 			MaxReceiveBufferPerStream:     o.ReceiveWindow,
+			MaxReadFrameSize:              maxFrame,
 		},
 		ConnState: conns.TrackState,
 		ErrorLog:  slog.NewLogLogger(p.Log.Handler(), slog.LevelDebug),
@@ -188,11 +194,13 @@ func (p *Public) Open(address string) (string, error) {
 	}
 	o := &p.options
 	limited := conns.New(raw, conns.Options{
-		HeadBytes: o.AllHeaderBytes,
-		Max:       o.Connections,
-		KeepUsed:  keepUsed,
-		Spare:     true,
-		Log:       p.ports.Log,
+		HeadBytes:   o.AllHeaderBytes,
+		UnreadBytes: o.UnreadBytes,
+		Window:      o.ReceiveWindow,
+		Max:         o.Connections,
+		KeepUsed:    keepUsed,
+		Spare:       true,
+		Log:         p.ports.Log,
 	})
 	p.listener.Store(limited)
 	var l net.Listener = limited
