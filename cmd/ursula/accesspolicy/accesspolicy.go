@@ -124,7 +124,7 @@ func (p *Policy) parseTokens(text []byte) (*tokenfile.Tokens, error) {
 	tokens, err := tokenfile.Parse(text)
 	if err == nil {
 		for _, warning := range tokens.Warnings() {
-			p.log.Warn("an entry of the token file has no effect", "entry", warning)
+			p.log.Warn("an entry of the token file may not do what was meant", "entry", warning)
 		}
 	}
 	return tokens, err

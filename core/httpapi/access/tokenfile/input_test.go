@@ -31,3 +31,20 @@ func TestRepeatedHashIsReported(t *testing.T) {
 		t.Errorf("%q, %+v", got, tokens.Find(token))
 	}
 }
+
+func TestDecomposedNamesAreReported(t *testing.T) {
+	_, hash := New()
+	for names, want := range map[string]int{
+		"subject = 'zo\u00e9'\ngroups = 'caf\u00e9'": 0,
+		"subject = 'zoe\u0301'":                      1,
+		"subject = 'ann'\ngroups = 'cafe\u0301'":     1,
+	} {
+		tokens, err := Parse([]byte("[[token]]\nsha256 = '" + hash + "'\n" + names))
+		if err != nil {
+			t.Fatal(err)
+		}
+		if got := tokens.Warnings(); len(got) != want || want > 0 && !strings.Contains(got[0], `e\u0301" is not in Unicode's composed form`) {
+			t.Errorf("%s: %q", names, got)
+		}
+	}
+}

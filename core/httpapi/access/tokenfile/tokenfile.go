@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"github.com/pelletier/go-toml/v2"
+	"golang.org/x/text/unicode/norm"
 
 	"ursula/core/base/tomlfile"
 	"ursula/core/httpapi/access/policy"
@@ -97,7 +98,8 @@ func Parse(text []byte) (*Tokens, error) {
 }
 
 // Warnings returns a message for each token file entry that is ignored because a later entry has
-// the same hash. Such duplicates are not errors, so that existing files stay valid.
+// the same hash, and for each name that looks like one of the policy file and differs from it.
+// These are not errors, so that existing files stay valid.
 func (t *Tokens) Warnings() (all []string) {
 	numbers := map[[sha256.Size]byte]int{}
 	for i, known := range t.known {
@@ -105,6 +107,12 @@ func (t *Tokens) Warnings() (all []string) {
 			all = append(all, fmt.Sprintf("[[token]] %d is ignored: [[token]] %d has the same sha256", earlier, i+1))
 		}
 		numbers[known.hash] = i + 1
+		for _, name := range append([]string{known.who.Subject}, known.who.Groups...) {
+			if !norm.NFC.IsNormalString(name) {
+				all = append(all, fmt.Sprintf("[[token]] %d: %+.256q is not in Unicode's composed form (NFC), so rules for %+.256q do not match it",
+					i+1, name, norm.NFC.String(name)))
+			}
+		}
 	}
 	return all
 }
