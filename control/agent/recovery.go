@@ -26,9 +26,8 @@ type Builder interface {
 	// nodes are stopped during the call. The call can be repeated after an error.
 	//
 	// Build may move the old cluster's objects to another location in the object store. If it does,
-	// it calls onRetire with that location before it deletes any of the originals. retired is where
-	// an earlier attempt has moved them, or "".
-	Build(ctx context.Context, s Settings, r Request, oldDir, newDir, retired string, onRetire func(to string) error) (disk string, err error)
+	// it calls onRetire with that location before it deletes any of the originals.
+	Build(ctx context.Context, s Settings, r Request, oldDir, newDir string, onRetire func(to string) error) (disk string, err error)
 	// StoreIdentity returns a non-empty string by which the caller can detect that the object store
 	// has a new owner. The string changes when a restore takes the store over, or when a new
 	// cluster claims the store.
@@ -283,7 +282,7 @@ func (r *Recovery) build(ctx context.Context, v View, request Request, j datadir
 	if err != nil {
 		return "", err
 	}
-	return r.Builder.Build(ctx, v.Settings, request, own, r.Data.Scratch(), v.Record.Pending.Retired, retiring)
+	return r.Builder.Build(ctx, v.Settings, request, own, r.Data.Scratch(), retiring)
 }
 
 // awaitHalt stops this node, and then waits until the other nodes that hold data have stopped too.

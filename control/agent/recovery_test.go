@@ -35,7 +35,6 @@ type lostSite struct {
 	store      string             // identity of the object store
 	storeError error              // error from reading the store's identity
 	touch      func(retiringFunc) // what Build does to the store; optional
-	retired    string             // the argument of the last Build
 }
 
 type killed struct{}
@@ -133,8 +132,7 @@ func (s *lostSite) StoreIdentity(context.Context, Settings) (string, error) {
 }
 
 // Build copies the journal of the old directory.
-func (s *lostSite) Build(_ context.Context, _ Settings, _ Request, own, into, retired string, retiring retiringFunc) (_ string, err error) {
-	s.retired = retired
+func (s *lostSite) Build(_ context.Context, _ Settings, _ Request, own, into string, retiring retiringFunc) (_ string, err error) {
 	if s.touch != nil {
 		s.touch(retiring)
 	}

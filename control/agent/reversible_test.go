@@ -99,23 +99,6 @@ func TestRetiredObjectsCanBeBroughtBack(t *testing.T) {
 	}
 }
 
-// Only the retired objects say which buckets have become private since the copy was made.
-func TestARepeatedRecoveryKnowsWhereTheOldObjectsAre(t *testing.T) {
-	s, from := newLostSite(t, startingNode(t)), Request{From: "s3://b/other", Force: true}
-	s.failure, s.touch = errors.New("no answer"), func(retiring retiringFunc) {
-		if err := retiring("s3://b/cold/retired/" + s.store); err != nil {
-			t.Fatal(err)
-		}
-		s.store = "copy-of-" + s.store
-	}
-	for attempt, want := range []string{"", "s3://b/cold/retired/old-1", "s3://b/cold/retired/old-1"} {
-		wantError(t, "recovery", s.request(from), "no answer")
-		if s.retired != want {
-			t.Errorf("attempt %d is told %q, want %q", attempt+1, s.retired, want)
-		}
-	}
-}
-
 func TestAMachineCanLeaveARecoveryThatAnotherHasTakenOver(t *testing.T) {
 	s := newLostSite(t, startingNode(t))
 	r, pending := s.recovery(), Attempt{ID: "later", Node: "b", Store: "old-0", Retired: "s3://b/cold/retired/old-0"}

@@ -18,24 +18,86 @@ import (
 // Settings.KeptPrivate. That includes deleted buckets, which may have become private first.
 // replacesRoots means that the store's current roots count as later, whatever their time.
 func (p *Plan) findPrivate(ctx context.Context, replacesRoots bool) error {
-	if err := p.compareBuckets(ctx, p.store.backend, replacesRoots); err != nil {
-		return err
+	if len(p.Settings.Public) == 0 {
+		return nil
 	}
-	return p.compareBuckets(ctx, p.options.Later, true)
+	others, err := p.otherStores(ctx)
+	if err != nil {
+		return fmt.Errorf("look for newer bucket settings: %w", err)
+	}
+	family := familyOf(p.store.id.Store, others)
+	if err := p.compareBuckets(ctx, p.store.backend, family, replacesRoots); err != nil {
+		return fmt.Errorf("read the newest bucket settings: %w", err)
+	}
+	for _, other := range others {
+		if other.id.Store != "" && !family[other.id.Store] {
+			continue
+		}
+		if err := p.compareBuckets(ctx, other.store, family, true); err != nil {
+			return fmt.Errorf("read the bucket settings in %s: %w", other.name, err)
+		}
+	}
+	return nil
+}
+
+// otherStore is a store beside the source that may have a later state of the restored cluster.
+type otherStore struct {
+	name  string // for errors
+	store objstore.Conditional
+	id    manifest.StoreIdentity // zero if it cannot be read
+}
+
+// otherStores returns Options.Later, and the retired stores in it and in Options.To. The restored
+// cluster need not be the last that was retired: an empty one may have replaced it in between.
+func (p *Plan) otherStores(ctx context.Context) (all []otherStore, _ error) {
+	if p.options.Later != nil {
+		all = append(all, otherStore{name: "the present store", store: p.options.Later})
+	}
+	for _, outer := range []objstore.Conditional{p.options.Later, p.options.To} {
+		if outer == nil {
+			continue
+		}
+		retired, err := retiredIn(ctx, outer)
+		if err != nil {
+			return nil, err
+		}
+		for _, r := range retired {
+			all = append(all, otherStore{name: r.prefix, store: r})
+		}
+	}
+	for i, other := range all {
+		if id, err := manifest.ReadIdentity(ctx, other.store); err == nil {
+			all[i].id = id
+		} else if !cannotBeRead(err) {
+			return nil, fmt.Errorf("%s: %w", other.name, err)
+		}
+	}
+	return all, nil
+}
+
+// familyOf returns the id of a store, and of those that one or more restores have derived from it.
+func familyOf(store string, others []otherStore) map[string]bool {
+	family := map[string]bool{store: true}
+	for known := 0; known < len(family); {
+		known = len(family)
+		for _, other := range others {
+			if other.id.Parent != "" && family[other.id.Parent] {
+				family[other.id.Store] = true
+			}
+		}
+	}
+	return family
 }
 
 // compareBuckets is findPrivate for one store, which may be nil.
-func (p *Plan) compareBuckets(ctx context.Context, b objstore.Conditional, replacesRoots bool) error {
+func (p *Plan) compareBuckets(ctx context.Context, b objstore.Conditional, family map[string]bool, replacesRoots bool) error {
 	s := &p.Settings
 	if b == nil || len(s.Public) == 0 {
 		return nil
 	}
-	later, err := p.laterState(ctx, b, replacesRoots)
-	if err != nil {
-		return fmt.Errorf("read the newest bucket settings: %w", err)
-	}
-	if later == nil {
-		return nil
+	later, err := p.laterState(ctx, b, family, replacesRoots)
+	if err != nil || later == nil {
+		return err
 	}
 	stillPublic, created, createdLater := settingsOf(later).Public, creationTimes(p.groups[0]), creationTimes(later)
 	s.Public = slices.DeleteFunc(s.Public, func(bucket string) bool {
@@ -61,15 +123,12 @@ func creationTimes(m *stream.Machine) map[string]int64 {
 
 // laterState returns the newest readable state of group 0 in a store, without its streams, or nil
 // if none is later than the restored one. A store of copies has states only in its backups.
-func (p *Plan) laterState(ctx context.Context, b objstore.Conditional, replacesRoots bool) (*stream.Machine, error) {
+func (p *Plan) laterState(
+	ctx context.Context, b objstore.Conditional, family map[string]bool, replacesRoots bool,
+) (*stream.Machine, error) {
 	root, err := manifest.ReadRoot(ctx, b, 0)
-	if err == nil && root.Store != p.store.id.Store {
-		switch id, err := manifest.ReadIdentity(ctx, b); {
-		case err != nil && !cannotBeRead(err):
-			return nil, err
-		case err != nil || id.Parent != p.store.id.Store:
-			return nil, nil // the store's cluster was not restored from this one
-		}
+	if err == nil && !family[root.Store] {
+		return nil, nil // the store's cluster was not restored from this one
 	}
 	if err == nil && root.State != nil {
 		if !replacesRoots && root.Cut <= p.Settings.AsOf.UnixMilli() {

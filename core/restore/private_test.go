@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"ursula/core/cold/manifest"
+	"ursula/core/node"
 	"ursula/core/restore"
 	"ursula/core/storage/vfs/faultfs"
 	"ursula/core/store/namespace"
@@ -50,6 +51,24 @@ func TestARestoreOpensNoBucketThatIsKnownToBePrivate(t *testing.T) {
 		}
 		return copies
 	}
+	retire := func(t *testing.T, s shared) {
+		if _, err := restore.Retire(t.Context(), s, nil); err != nil {
+			t.Fatal(err)
+		}
+	}
+	// replace runs a new cluster in a store, which is empty or else restored from another store.
+	replace := func(t *testing.T, s shared, from *shared, change func(*node.Node)) {
+		o := restore.Options{To: s, Node: s.options(t, faultfs.New()), Force: true}
+		if from != nil {
+			if _, err := restore.Restore(t.Context(), *from, o); err != nil {
+				t.Fatal(err)
+			}
+		}
+		n := open(t, o.Node)
+		change(n)
+		backUp(t, n, "replacement")
+		closeNode(t, n)
+	}
 	all := []string{"closed", "deleted", "open", "replaced", stream.DefaultBucket}
 	for name, c := range map[string]struct {
 		arrange func(t *testing.T, s shared, o *restore.Options) (from shared)
@@ -83,6 +102,33 @@ func TestARestoreOpensNoBucketThatIsKnownToBePrivate(t *testing.T) {
 			o.Later = next
 			return copyOf(t, s, "before")
 		}, []string{"open"}},
+		"a store that was retired before an empty one": {func(t *testing.T, s shared, o *restore.Options) shared {
+			copies := copyOf(t, s, "before")
+			retire(t, s)
+			replace(t, s, nil, func(*node.Node) {})
+			retire(t, s)
+			o.To = s
+			return copies
+		}, []string{"open"}},
+		"a store that was restored from a retired successor": {func(t *testing.T, s shared, o *restore.Options) shared {
+			copies, target := copyOf(t, s, "before"), newShared(t)
+			replace(t, target, &s, func(*node.Node) {})
+			second := newShared(t)
+			replace(t, second, &target, func(n *node.Node) {
+				if _, err := n.Buckets().Configure(t.Context(), "open", []byte(`{"public_read":false}`)); err != nil {
+					t.Fatal(err)
+				}
+			})
+			retire(t, target)
+			o.To, o.Later = target, second
+			return copies
+		}, nil},
+		"the retired store of another cluster": {func(t *testing.T, s shared, o *restore.Options) shared {
+			other := madePrivate(t)
+			retire(t, other)
+			o.To = other
+			return copyOf(t, s, "before")
+		}, all},
 		"the store of another cluster": {func(t *testing.T, s shared, o *restore.Options) shared {
 			o.Later = madePrivate(t)
 			return copyOf(t, s, "before")
@@ -93,6 +139,9 @@ func TestARestoreOpensNoBucketThatIsKnownToBePrivate(t *testing.T) {
 				o := restore.Options{Backup: "before", Force: true}
 				from := c.arrange(t, madePrivate(t), &o)
 				o.Node = from.options(t, faultfs.New())
+				if target, elsewhere := o.To.(shared); elsewhere {
+					o.Node = target.options(t, faultfs.New())
+				}
 				report, err := restore.Restore(t.Context(), from, o)
 				if err != nil {
 					t.Fatal(err)

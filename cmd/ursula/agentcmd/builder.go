@@ -103,12 +103,11 @@ func source(store coldstore.Description, r agent.Request) []string {
 }
 
 // Build implements agent.Builder.
-func (b builder) Build(ctx context.Context, s agent.Settings, r agent.Request, own, into, retired string, retiring func(to string) error) (string, error) {
+func (b builder) Build(ctx context.Context, s agent.Settings, r agent.Request, own, into string, retiring func(to string) error) (string, error) {
 	store, next := b.cold.describe(s), host.Disk{Node: b.node, Dir: into}
-	var moved string
 	var err error
 	if r.Empty || r.From != "" {
-		if moved, err = b.cold.retire(ctx, s, retiring); err != nil {
+		if _, err = b.cold.retire(ctx, s, retiring); err != nil {
 			err = fmt.Errorf("move the objects in %s aside: %w", s["cold"], err)
 		}
 	}
@@ -119,8 +118,7 @@ func (b builder) Build(ctx context.Context, s agent.Settings, r agent.Request, o
 	case own != "" || len(r.Also) > 0:
 		err = b.recover(ctx, store, r, own, into)
 	default:
-		// A repetition has moved only what the failed attempt left.
-		err = b.restore(ctx, store, r, into, cmp.Or(retired, moved))
+		err = b.restore(ctx, store, r, into)
 	}
 	if err != nil {
 		return "", explain(err)
@@ -129,8 +127,8 @@ func (b builder) Build(ctx context.Context, s agent.Settings, r agent.Request, o
 	return d.Disk, err
 }
 
-// restore runs `ctl restore`. retired is where the cluster's store was moved, or "".
-func (b builder) restore(ctx context.Context, store coldstore.Description, r agent.Request, into, retired string) error {
+// restore runs `ctl restore`.
+func (b builder) restore(ctx context.Context, store coldstore.Description, r agent.Request, into string) error {
 	switch {
 	case !store.Shared():
 		return errors.New("there is no data directory to recover and no store in S3; --empty starts again without streams")
@@ -139,7 +137,7 @@ func (b builder) restore(ctx context.Context, store coldstore.Description, r age
 	}
 	args := append(source(store, r), "--data", into)
 	if r.From != "" {
-		args = append(args, "--to", store.URL, "--later", retired)
+		args = append(args, "--to", store.URL)
 	}
 	return b.build(ctx, storecmd.NewRestore(), store, args)
 }

@@ -96,8 +96,6 @@ skipped, which is not an error. A backup has every fork that was acknowledged be
 	cmd.Flags().StringVar(&asOf, "as-of", "", "read a versioned S3 bucket as it was at this `time`, such as 2026-12-22T16:11:22Z")
 	cmd.Flags().StringVar(&r.dir, "data", r.dir, "data `directory` of the new node; it must not exist, or be empty")
 	cmd.Flags().StringVar(&r.nodeID, "node-id", r.nodeID, "`id` of the new node in its cluster")
-	cmd.Flags().StringVar(&r.later, "later", "", "`store` with a later state, whose private buckets stay private; for ursula agent recover")
-	cmd.Flags().Lookup("later").Hidden = true
 	r.addFlags(cmd)
 	return cmd
 }
