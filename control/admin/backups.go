@@ -90,7 +90,7 @@ func (c *Client) CreateBackup(ctx context.Context, name, request string) error {
 	return c.call(ctx, http.MethodPut, backupRequest{request}, nil, "v1", "backups", name)
 }
 
-// DeleteBackup starts the deletion of a backup.
+// DeleteBackup starts the deletion of a backup. Repeat it while the error satisfies ChecksCopies.
 func (c *Client) DeleteBackup(ctx context.Context, name string) error {
 	return c.call(ctx, http.MethodDelete, nil, nil, "v1", "backups", name)
 }

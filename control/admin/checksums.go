@@ -29,8 +29,8 @@ const (
 
 var errCheckingCopies = errors.New("the member can go only after the others have verified their copies")
 
-// ChecksCopies reports whether err is a node's answer that it lets a member go only after the
-// others have verified their copies. Repeat the request at the same node within ten minutes.
+// ChecksCopies reports whether err is a node's answer that it lets a member or a backup go only
+// after the other copies are verified. Repeat the request at the same node within ten minutes.
 func ChecksCopies(err error) bool {
 	p, ok := errors.AsType[*Problem](err)
 	return ok && p.Code == codeCheckingCopies

@@ -19,6 +19,7 @@ import (
 	"ursula/core/base/iolock"
 	"ursula/core/cold"
 	"ursula/core/cold/audit"
+	"ursula/core/cold/backup"
 	"ursula/core/cold/manifest"
 	"ursula/core/cold/repair"
 	"ursula/core/httpapi/problem"
@@ -415,6 +416,7 @@ var errorTable = problem.Table{
 	problem.On(moving.ErrNeeded, http.StatusConflict, "store-needed"),
 	problem.On(audit.ErrLastCopy, http.StatusConflict, "last-good-copy"),
 	problem.On(errCheckingCopies, http.StatusConflict, codeCheckingCopies),
+	problem.On(backup.ErrVerifying, http.StatusConflict, codeCheckingCopies),
 	problem.On(membership.ErrInvalid, http.StatusBadRequest, "invalid-member"),
 	problem.On(membership.ErrUnknown, http.StatusNotFound, "no-such-member"),
 	problem.On(membership.ErrExists, http.StatusConflict, "member-exists"),

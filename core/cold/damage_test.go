@@ -291,6 +291,41 @@ func (w *world) rotAfterTwoBackups(t *testing.T) (places []string) {
 	return places
 }
 
+func TestTheOnlyBackupStaysForUnreportedRotInTheCurrentState(t *testing.T) {
+	for _, rewritten := range []bool{true, false} {
+		synctest.Test(t, func(t *testing.T) {
+			w := newWorld(t)
+			defer func() { w.stop() }()
+			w.create("v1/old", marker)
+			w.create("v1/gone", "x")
+			pass(time.Minute)
+			w.backUp("monday")
+			pass(time.Minute)
+			w.create("v1/new", "bytes that the backup lacks")
+			w.create("v1/brief", "y")
+			pass(time.Minute)
+			victim, want := stream.Name("v1/old"), audit.ErrLastCopy
+			if !rewritten {
+				victim, want = "v1/new", nil
+				w.delete("v1/old")
+			}
+			w.delete("v1/gone")
+			w.delete("v1/brief")
+			w.scrub(t) // moves the victim to a new object, apart from the tables
+			state := w.group.Freeze()
+			bad := coldobject.ID{Object: state.Flushed(victim).Extents[0].Object}.Key()
+			state.Release()
+			w.rot(t, bad)
+			var recorded []cold.DamageNote
+			backups := &backup.Manager{Groups: oneGroup{w.group}, Store: w.store, Kick: func() {}}
+			backups.Record = func(_ context.Context, notes []cold.DamageNote) error { recorded = notes; return nil }
+			if err := backups.DeleteUnlessLastCopy(t.Context(), "monday"); !errors.Is(err, want) || len(recorded) != 1 || recorded[0].Key != bad {
+				t.Errorf("rot in %s: %v, want %v; %+v is recorded", victim, err, want, recorded)
+			}
+		})
+	}
+}
+
 // slowCommits lets all callers finish their reads before one of them commits.
 type slowCommits struct{ oneGroup }
 

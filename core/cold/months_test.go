@@ -418,7 +418,11 @@ func (h *monthsHistory) deleteBackup() {
 
 func (h *monthsHistory) deleteBackupByName(name string) {
 	m := h.pickMember()
-	err := m.backups.DeleteUnlessLastCopy(m.ctx, name)
+	defer m.backups.StopChecks()
+	err := backup.ErrVerifying
+	for errors.Is(err, backup.ErrVerifying) {
+		err = m.backups.DeleteUnlessLastCopy(m.ctx, name)
+	}
 	h.logf("delete %s: %v", name, err)
 	if err == nil {
 		h.reached.add("a manual deletion of a backup")

@@ -171,7 +171,7 @@ func (c *monthsCluster) start(index int, settings memberSettings) {
 	for _, g := range c.groups {
 		m.flusher.Add(monthsReplica{g, m})
 	}
-	m.backups = &backup.Manager{Groups: monthsRouter{member: m}, Store: m.store, Kick: c.kick}
+	m.backups = &backup.Manager{Groups: monthsRouter{member: m}, Store: m.store, Kick: c.kick, Record: m.auditor.Record}
 	m.repairs = leader.New(leader.Options{
 		Flusher: m.flusher, Objects: m.store, Documents: m.store, Damage: c.listedDamage, Record: m.auditor.Record,
 		Groups:   func() int { return monthsGroups },

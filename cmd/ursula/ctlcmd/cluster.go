@@ -9,7 +9,6 @@ import (
 	"strconv"
 	"strings"
 	"text/tabwriter"
-	"time"
 
 	"github.com/spf13/cobra"
 
@@ -19,7 +18,6 @@ import (
 	"ursula/control/admin"
 	"ursula/control/membership"
 	"ursula/control/placement"
-	"ursula/core/base/backoff"
 )
 
 func newCluster(c *connection) *cobra.Command {
@@ -59,7 +57,11 @@ func (c *connection) command(use, short string, args cobra.PositionalArgs, read 
 				return err
 			}
 		}
-		list, err := submit(cmd, client, change, wait.timeout)
+		var list uint64
+		err = wait.submit(cmd, client, func() (err error) {
+			list, err = change.request(cmd.Context(), client)
+			return err
+		})
 		if err != nil {
 			return err
 		}
@@ -70,30 +72,6 @@ func (c *connection) command(use, short string, args cobra.PositionalArgs, read 
 	}
 	wait.add(cmd)
 	return cmd
-}
-
-// progressEvery is how often submit prints the progress of the members.
-const progressEvery = 30 * time.Second
-
-// submit requests a change, and repeats that while the members verify their copies. It does so with
-// --no-wait too, because the change has not begun.
-func submit(cmd *cobra.Command, client *admin.Client, c change, timeout time.Duration) (list uint64, err error) {
-	var said time.Time
-	for began := time.Now(); ; {
-		if list, err = c.request(cmd.Context(), client); !admin.ChecksCopies(err) {
-			return list, err
-		}
-		if time.Since(began) >= timeout {
-			return 0, fmt.Errorf("nothing is changed after %v; repeat the command within ten minutes, or raise --timeout: %w", timeout, err)
-		}
-		if time.Since(said) >= progressEvery {
-			said = time.Now()
-			cmd.PrintErrln("progress:", err)
-		}
-		if err := backoff.Sleep(cmd.Context(), client.Pause); err != nil {
-			return 0, err
-		}
-	}
 }
 
 // awaitAtMember waits for the change that a version of the member list asks for. It fails at once

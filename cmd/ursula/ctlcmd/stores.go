@@ -79,7 +79,8 @@ func newDeleteBackup(c *connection) *cobra.Command {
 		if err := confirm.Ask(cmd, "Deleting backup %s of the server at %s", args[0], c.target()); err != nil {
 			return err
 		}
-		if err := client.AcceptingLoss(acceptLoss).DeleteBackup(cmd.Context(), args[0]); err != nil {
+		remove := func() error { return client.AcceptingLoss(acceptLoss).DeleteBackup(cmd.Context(), args[0]) }
+		if err := wait.submit(cmd, client, remove); err != nil {
 			return err
 		}
 		return wait.awaitBackup(cmd, client, args[0], backupDeleted(args[0]))

@@ -17,6 +17,8 @@ import (
 func (s *storage) startBackups(status func() placement.Status) func() placement.BackupSchedule {
 	if manager := s.node.Cold().Backups; manager != nil {
 		manager.Withheld = func() []string { return s.withheldObjects(status) }
+		manager.Record = s.stores.Auditor.Record
+		s.onStop(stopBackupChecks, manager.StopChecks)
 	}
 	schedule := s.config.Backups
 	if schedule.Interval == 0 || s.node.Drill() {

@@ -22,6 +22,7 @@ const (
 	stopMemberLoops
 	stopSecretLookup
 	stopBackups
+	stopBackupChecks
 	stopScrub
 	stopMonitor
 	stopStores

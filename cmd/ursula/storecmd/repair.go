@@ -164,7 +164,7 @@ func adviseRepair(w io.Writer, all []error) {
 		}
 	}
 	keys = slices.Compact(slices.Sorted(slices.Values(keys)))
-	fmt.Fprintln(w, "if a running cluster uses this store, its nodes may not know of this damage, so delete no backup before you repair it with:")
+	fmt.Fprintln(w, "if a running cluster uses this store, its nodes may not know of this damage, so repair it with:")
 	for first := true; first || len(keys) > 0; first = false {
 		n := min(len(keys), repair.MaxSuspects)
 		command := append([]string{"ursula", "ctl", "cold", "repair"}, keys[:n]...)

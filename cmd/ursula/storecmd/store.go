@@ -159,8 +159,7 @@ func ListBackups(cmd *cobra.Command, from string) error {
 		defer printUnchecked(cmd.ErrOrStderr(), "the backups' objects", source)
 	}
 	if slices.ContainsFunc(all, func(b restore.StoredBackup) bool { return len(b.Missing) > 0 }) {
-		cmd.PrintErrln("warning: if a running cluster uses this store, its nodes may not know of this damage: " +
-			"delete no backup before you run ursula ctl cold repair")
+		cmd.PrintErrln("warning: if a running cluster uses this store, its nodes may not know of this damage: run ursula ctl cold repair")
 	}
 	return PrintBackups(cmd, rows)
 }

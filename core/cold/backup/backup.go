@@ -51,6 +51,8 @@ type Status struct {
 	Withheld  string `json:"withheld,omitempty"`  // why a needed object is not delivered
 }
 
+func (s Status) id() manifest.BackupID { return manifest.BackupID{Name: s.Name, Request: s.Request} }
+
 // Complete reports whether the backup can be restored.
 func (s Status) Complete() bool { return s.Groups == s.Of && !s.Deleted && s.Damage == "" }
 
@@ -64,7 +66,7 @@ func (s Status) Damaged() bool { return s.Failed > 0 && s.Groups+s.Failed == s.O
 // countSavedParts corrects Groups for a saved backup. One leader writes all its parts, and the
 // others may note them a day later.
 func (s *Status) countSavedParts() {
-	if deletion.IsSaved(manifest.BackupID{Name: s.Name, Request: s.Request}) && !s.Deleted {
+	if deletion.IsSaved(s.id()) && !s.Deleted {
 		s.Groups = s.Of - s.Failed
 	}
 }
@@ -98,6 +100,10 @@ type Manager struct {
 	// Origin returns the origin of a group's state. If it is nil, CheckDeletion assumes that no
 	// backup is from a history that a rollback has abandoned.
 	Origin func(ctx context.Context, id manifest.StoreIdentity, group uint32) (*search.Origin, error)
+	// Record adds the damage that DeleteUnlessLastCopy proves to the list. It may be nil.
+	Record func(context.Context, []cold.DamageNote) error
+
+	checks backgroundChecks
 
 	links rpc.Caller
 	peers func() []string // nil on a standalone node
@@ -190,7 +196,7 @@ func (m *Manager) CheckedBackups(ctx context.Context) ([]Status, error) {
 // checkParts sets s.Damage or s.Unchecked, unless the store has all parts of the backup intact.
 func (m *Manager) checkParts(ctx context.Context, s *Status, damage []cold.DamageNote) {
 	var err error
-	s.Damage, err = m.damageOfParts(ctx, manifest.BackupID{Name: s.Name, Request: s.Request}, damage)
+	s.Damage, err = m.damageOfParts(ctx, s.id(), damage)
 	if err != nil {
 		s.Unchecked = err.Error()
 	}

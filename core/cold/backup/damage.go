@@ -58,8 +58,13 @@ func (m *Manager) damageOf(ctx context.Context, parts []*manifest.BackupPart, da
 // a stream has in a missing or damaged object. It reads the store only if the list of damage has
 // entries.
 func (m *Manager) CheckDeletion(ctx context.Context, name string) error {
+	return m.checkDeletion(ctx, name, nil)
+}
+
+// checkDeletion is CheckDeletion with further damage, which the list may lack.
+func (m *Manager) checkDeletion(ctx context.Context, name string, found []cold.DamageNote) error {
 	damage, err := m.knownDamage(ctx)
-	if err != nil || len(damage) == 0 {
+	if err != nil || len(damage)+len(found) == 0 {
 		return err
 	}
 	byGroup := make(map[uint32][]cold.DamageNote)
@@ -76,7 +81,7 @@ func (m *Manager) CheckDeletion(ctx context.Context, name string) error {
 		streams: make(map[incarnation]*stream.Info),
 	}
 	groups := make(map[uint32]bool)
-	for _, n := range damage {
+	for _, n := range slices.Concat(damage, found) {
 		// The list may lag behind a repair.
 		if _, err := n.Check(ctx, m.Store); manifest.IsLost(err) {
 			c.damaged[n.Key], groups[n.Group] = true, true

@@ -7,6 +7,7 @@ import (
 	"slices"
 
 	"ursula/core/cold"
+	"ursula/core/cold/audit"
 	"ursula/core/cold/deletion"
 	"ursula/core/cold/manifest"
 	"ursula/core/stream"
@@ -23,15 +24,46 @@ func (m *Manager) DeleteBackup(ctx context.Context, name string) error {
 	return m.deleteIf(ctx, name, func(context.Context, string) error { return nil })
 }
 
-// DeleteUnlessLastCopy is like DeleteBackup, but first calls CheckDeletion, and also refuses the
-// last readable backup beside unreadable ones. No other backup is deleted in between.
+// DeleteUnlessLastCopy is like DeleteBackup, but first verifies the objects that replace the
+// backup's own. It then refuses what CheckDeletion refuses, and the last readable backup beside
+// unreadable ones. No other backup is deleted in between.
+//
+// If the reads take more than a few seconds, it returns ErrVerifying, and they go on.
 func (m *Manager) DeleteUnlessLastCopy(ctx context.Context, name string) error {
-	return m.deleteIf(ctx, name, func(ctx context.Context, name string) error {
-		if err := m.CheckDeletion(ctx, name); err != nil {
+	var checked manifest.BackupID
+	err := m.deleteIf(ctx, name, func(ctx context.Context, name string) (err error) {
+		var found findings
+		if checked, found, err = m.verifyFor(ctx, name); err != nil {
 			return err
 		}
-		return m.checkLastReadable(ctx, name)
+		if err := m.checkDeletion(ctx, name, found.damage); err != nil {
+			return err
+		}
+		return m.checkLastReadable(ctx, name, found)
 	})
+	if err == nil || errors.Is(err, audit.ErrLastCopy) {
+		m.checks.forget(checked) // a repair may follow a refusal
+	}
+	return err
+}
+
+// verifyFor returns the finished backup of a name, and the findings for its deletion. Like
+// rotation, it verifies nothing for an unfinished one.
+func (m *Manager) verifyFor(ctx context.Context, name string) (id manifest.BackupID, found findings, _ error) {
+	if m.Store == nil {
+		return id, found, nil
+	}
+	all, err := m.finished(ctx)
+	own := slices.IndexFunc(all, func(s Status) bool { return s.Name == name })
+	if own < 0 {
+		return id, found, err
+	}
+	id = all[own].id()
+	found, err = m.verifyReplacements(ctx, id)
+	if err != nil && !errors.Is(err, ErrVerifying) && !errors.Is(err, audit.ErrLastCopy) {
+		err = fmt.Errorf("cannot verify the objects that replace backup %s (--accept-loss skips the check): %w", name, err)
+	}
+	return id, found, err
 }
 
 func (m *Manager) deleteIf(ctx context.Context, name string, check func(context.Context, string) error) error {
@@ -69,7 +101,7 @@ func (m *Manager) markFor(ctx context.Context, name string) (change, error) {
 	// There are several if members of an earlier release have each created a part of the notes.
 	var requests []string
 	for _, s := range all {
-		if id := (manifest.BackupID{Name: s.Name, Request: s.Request}); s.Name == name && deletion.IsSaved(id) {
+		if id := s.id(); s.Name == name && deletion.IsSaved(id) {
 			return markAllGone(id), nil // not all groups may have adopted it
 		} else if s.Name == name {
 			requests = append(requests, s.Request)

@@ -51,7 +51,7 @@ type verifier struct {
 // verify reads the objects that the next backup needs and the older one does not. It stops at the
 // first failure, and a call with the same progress continues there.
 func (v verifier) verify(ctx context.Context, h handover, done progress) error {
-	older, err := v.readOlder(ctx, h.older)
+	older, err := readOlder(ctx, v.store, h.older)
 	if err != nil {
 		return fmt.Errorf("read backup %s: %w", h.older.Name, err)
 	}
@@ -83,8 +83,8 @@ type olderNeeds []deletion.RootNeeds
 
 // readOlder leaves out what is lost or withheld, which only adds reads. It fails in an outage,
 // which would otherwise have the whole next backup read.
-func (v verifier) readOlder(ctx context.Context, id manifest.BackupID) (older olderNeeds, _ error) {
-	parts, err := readNeeds(ctx, v.store, id)
+func readOlder(ctx context.Context, store objstore.Conditional, id manifest.BackupID) (older olderNeeds, _ error) {
+	parts, err := readNeeds(ctx, store, id)
 	if err != nil && !rootcheck.IsFault(err) {
 		return nil, err
 	}

@@ -80,7 +80,7 @@ func (m *Manager) markWithheld(ctx context.Context, all []Status) {
 	}
 	slices.SortFunc(intact, func(a, b *Status) int { return cmp.Compare(b.Request, a.Request) })
 	for _, s := range intact {
-		err := m.checkObjects(ctx, manifest.BackupID{Name: s.Name, Request: s.Request}, reported)
+		err := m.checkObjects(ctx, s.id(), reported)
 		if objcheck.IsWithheld(err) {
 			s.Withheld = err.Error()
 		} else if err != nil {
