@@ -6,8 +6,8 @@ import (
 	"slices"
 
 	"ursula/core/cold/coldobject"
-	"ursula/core/cold/deletion"
 	"ursula/core/cold/manifest"
+	"ursula/core/cold/rootcheck"
 	"ursula/core/objstore"
 )
 
@@ -46,11 +46,8 @@ type Needs struct {
 type PartNeeds struct {
 	BackupNote
 	Lost error // proof that the part itself is missing or damaged
-	deletion.RootNeeds
-	// TablesLost means that Objects is unknown, because a table is missing or damaged.
-	TablesLost bool
-	// Unread is the error of a read that proves no loss. Objects is then unknown, and Keys may be.
-	Unread error
+	// Needs.Unread is also set if the part cannot be read for another reason. Keys is then unknown.
+	rootcheck.Needs
 }
 
 // ReadNeeds reads a group's root and its parts of backups. documents is nil without a manifest. A
@@ -76,8 +73,10 @@ func ReadNeeds(ctx context.Context, objects objstore.Store, documents objstore.C
 		}
 		part, known := earlier.part(note)
 		if !known {
-			part, err = readPartNeeds(ctx, objects, documents, g.ID(), note)
-			part.Unread, failed = err, cmp.Or(failed, err)
+			part = readPartNeeds(ctx, objects, documents, g.ID(), note)
+		}
+		if !manifest.IsLost(part.Unread) {
+			failed = cmp.Or(failed, part.Unread)
 		}
 		n.Parts = append(n.Parts, part)
 	}
@@ -88,27 +87,24 @@ func (n *Needs) part(note BackupNote) (PartNeeds, bool) {
 	if n != nil {
 		for _, p := range n.Parts {
 			if p.BackupID == note.BackupID && p.To == note.To {
-				return p, p.Lost == nil && !p.TablesLost && p.Unread == nil
+				return p, p.Lost == nil && p.Unread == nil
 			}
 		}
 	}
 	return PartNeeds{}, false
 }
 
-func readPartNeeds(ctx context.Context, objects objstore.Store, documents objstore.Conditional, group uint32, note BackupNote) (PartNeeds, error) {
+func readPartNeeds(ctx context.Context, objects objstore.Store, documents objstore.Conditional, group uint32, note BackupNote) PartNeeds {
 	p := PartNeeds{BackupNote: note}
-	part, err := manifest.ReadBackup(ctx, documents, note.BackupID, group)
-	if manifest.IsLost(err) {
+	switch part, err := manifest.ReadBackup(ctx, documents, note.BackupID, group); {
+	case manifest.IsLost(err):
 		p.Lost = err
-		return p, nil
-	} else if err != nil {
-		return p, err
+	case err != nil:
+		p.Unread = err
+	default:
+		p.Needs = rootcheck.ReadNeeds(ctx, objects, &part.Root)
 	}
-	p.RootNeeds, err = deletion.ReadRootNeeds(ctx, objects, &part.Root)
-	if p.TablesLost = manifest.IsLost(err); p.TablesLost {
-		return p, nil
-	}
-	return p, err
+	return p
 }
 
 // StreamsNeed is Needs.Of(key).Streams, which takes no read of the store.

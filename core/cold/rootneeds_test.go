@@ -51,7 +51,7 @@ func TestWhatARootNeeds(t *testing.T) {
 
 			all, err := cold.ReadNeeds(ctx, store, w.store, w.group, nil)
 			fails := !readable && !c.damage
-			if (err != nil) != fails || all.Parts[0].TablesLost != c.damage || all.Of(data).Any() != readable {
+			if (err != nil) != fails || manifest.IsLost(all.Parts[0].Unread) != c.damage || all.Of(data).Any() != readable {
 				t.Errorf("ReadNeeds: %+v, %v", all, err)
 			}
 

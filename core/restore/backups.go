@@ -12,6 +12,7 @@ import (
 	"ursula/core/cold/backup/complete"
 	"ursula/core/cold/deletion"
 	"ursula/core/cold/manifest"
+	"ursula/core/cold/objcheck"
 	"ursula/core/cold/rootcheck"
 	"ursula/core/objstore"
 	"ursula/core/stream/slot"
@@ -211,7 +212,7 @@ func (s *source) backups(ctx context.Context) (all []*source, err error) {
 			b.lacks = s.lacks
 		}
 		switch {
-		case err == nil, len(b.lacks) > 0, errors.Is(err, manifest.ErrDamaged), isWithheld(err):
+		case err == nil, len(b.lacks) > 0, errors.Is(err, manifest.ErrDamaged), objcheck.IsWithheld(err):
 			all = append(all, b)
 		case !errors.Is(err, complete.ErrLacksPart):
 			return nil, err
@@ -223,11 +224,6 @@ func (s *source) backups(ctx context.Context) (all []*source, err error) {
 // isPartial reports whether an error of readParts says that a part is missing or damaged.
 func isPartial(err error) bool {
 	return errors.Is(err, complete.ErrLacksPart) || errors.Is(err, manifest.ErrDamaged)
-}
-
-// isWithheld reports whether the store has refused a read because the object is archived or denied.
-func isWithheld(err error) bool {
-	return errors.Is(err, objstore.ErrArchived) || errors.Is(err, objstore.ErrRefused)
 }
 
 // keepBackups notes all backups of the store, so that the new store deletes nothing that they need.
@@ -279,7 +275,7 @@ func (s *source) nameUnfinished(ctx context.Context, next manifest.BackupID) (na
 		name := id.Name
 		if taken[name] {
 			parts, err := manifest.ReadBackupParts(ctx, s.backend, id)
-			if manifest.IsLost(err) || isWithheld(err) {
+			if manifest.IsLost(err) || objcheck.IsWithheld(err) {
 				continue // it cannot be renamed, and its name would delete the other backup
 			} else if err != nil {
 				return nil, err
@@ -380,7 +376,7 @@ func ListBackups(ctx context.Context, b objstore.Conditional) ([]StoredBackup, e
 	all, parts := make([]StoredBackup, len(ids)), make([][]*manifest.BackupPart, len(ids))
 	for i, id := range ids {
 		verdict, err := complete.Judge(ctx, b, s.id, id)
-		if err != nil && !isWithheld(err) {
+		if err != nil && !objcheck.IsWithheld(err) {
 			return nil, err
 		}
 		all[i] = StoredBackup{BackupID: id, Withheld: err, Partial: verdict.Partial != nil, Unreadable: verdict.Damaged}
@@ -397,7 +393,7 @@ func ListBackups(ctx context.Context, b objstore.Conditional) ([]StoredBackup, e
 			case err == nil, errors.Is(err, objstore.ErrNotFound) && len(missing) > 0:
 			case manifest.IsLost(err):
 				all[i].Unreadable, missing = err, nil
-			case isWithheld(err):
+			case objcheck.IsWithheld(err):
 				all[i].Withheld = err
 			default:
 				return nil, err

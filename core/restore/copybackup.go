@@ -19,6 +19,8 @@ import (
 	"ursula/core/cold/coldobject"
 	"ursula/core/cold/deletion"
 	"ursula/core/cold/manifest"
+	"ursula/core/cold/objcheck"
+	"ursula/core/cold/rootcheck"
 	"ursula/core/node"
 	"ursula/core/objstore"
 	"ursula/core/stream"
@@ -97,7 +99,7 @@ func orderBackups(ctx context.Context, b objstore.Conditional, ids []manifest.Ba
 		part, err := manifest.ReadBackup(ctx, b, ids[i], 0)
 		if err == nil {
 			bounds[i] = part.To
-		} else if !manifest.IsLost(err) && !isWithheld(err) {
+		} else if !manifest.IsLost(err) && !objcheck.IsWithheld(err) {
 			return fmt.Errorf("backup %q: %w", ids[i].Name, err)
 		}
 		return nil
@@ -149,7 +151,7 @@ func (s *source) copyTo(ctx context.Context, to objstore.Conditional, c *CopyRep
 	if err != nil {
 		return err
 	}
-	stored, err := listNeeded(ctx, to, needed)
+	stored, err := rootcheck.Listed(ctx, to, needed)
 	if err != nil {
 		return err
 	}
@@ -175,24 +177,6 @@ func (s *source) copyTo(ctx context.Context, to objstore.Conditional, c *CopyRep
 		return err
 	}
 	return eachGroup(len(s.parts), func(i int) error { return manifest.WriteBackup(ctx, to, s.backup, s.parts[i]) })
-}
-
-// listNeeded returns those of the needed objects that a store has, by key. Unlike Stat, which reads
-// a byte in S3, a listing also works for archived objects.
-func listNeeded(ctx context.Context, b objstore.Store, needed map[string]bool) (map[string]objstore.Object, error) {
-	stored := make(map[string]objstore.Object)
-	// The store may also have any number of foreign objects.
-	for _, prefix := range []string{"g", coldobject.PrivatePrefix} {
-		for object, err := range b.List(ctx, prefix) {
-			if err != nil {
-				return nil, err
-			}
-			if needed[object.Key] {
-				stored[object.Key] = object
-			}
-		}
-	}
-	return stored, nil
 }
 
 // claimCopy reserves a store for copies of this cluster's backups, or checks that it is reserved.
@@ -241,7 +225,7 @@ func checkUnused(ctx context.Context, to objstore.Store) error {
 }
 
 // toCopy returns the keys of the backup's objects that a store lacks, or has damaged copies of.
-// stored is the result of listNeeded.
+// stored is the result of rootcheck.Listed.
 func (s *source) toCopy(
 	ctx context.Context, to objstore.Conditional, needed map[string]bool, stored map[string]objstore.Object,
 ) (keys []string, err error) {
@@ -353,7 +337,7 @@ func (s *source) relatedIn(ctx context.Context, to objstore.Conditional) (relate
 		if !same {
 			// Lineages say nothing across a restore, but the source may still have that backup.
 			original, err := manifest.ReadBackupParts(ctx, s.backend, id)
-			if err != nil && !manifest.IsLost(err) && !isWithheld(err) {
+			if err != nil && !manifest.IsLost(err) && !objcheck.IsWithheld(err) {
 				return nil, err
 			}
 			same = reflect.DeepEqual(original, parts)
@@ -420,13 +404,13 @@ func neededBy(ctx context.Context, b objstore.Store, parts []*manifest.BackupPar
 	keys := make(map[string]bool) // groups that were split share some
 	var mu sync.Mutex
 	err := eachGroup(len(parts), func(i int) error {
-		needed, err := deletion.ReadRootNeeds(ctx, b, &parts[i].Root)
+		needed := rootcheck.ReadNeeds(ctx, b, &parts[i].Root)
 		mu.Lock()
 		defer mu.Unlock()
 		for _, key := range needed.All() {
 			keys[key] = true
 		}
-		return err
+		return needed.Unread
 	})
 	if err != nil {
 		return nil, err

@@ -88,7 +88,7 @@ func (r *repair) replace(ctx context.Context, content []byte, fault error, unhea
 // isBad reports whether an error of verify calls for another copy.
 func isBad(err error) bool {
 	result := objcheck.Of(err)
-	return result == objcheck.Damaged || result == objcheck.Unreachable
+	return result == objcheck.Damaged || result == objcheck.Denied || result == objcheck.Unreachable
 }
 
 // verifyContent checks all checksums of an object in memory.

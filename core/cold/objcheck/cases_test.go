@@ -161,8 +161,17 @@ func (s *scene) arrange(name string) objstore.Store {
 		return cache
 	case "archived":
 		return archive{s.disk}
+	case "denied":
+		return denying{s.disk}
 	case "outage":
 		return down{s.disk}
 	}
 	return s.disk
+}
+
+// denying lists its objects, and refuses to deliver them.
+type denying struct{ objstore.Store }
+
+func (denying) Get(context.Context, string, []byte, int64) (int, error) {
+	return 0, objstore.Unavailable(objstore.ErrRefused)
 }

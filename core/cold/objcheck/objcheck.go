@@ -36,6 +36,7 @@ const (
 	Damaged            // the object is empty, truncated, or fails a checksum
 	Newer              // a later release has written the object
 	Archived           // the object must be restored from an archive before it can be read
+	Denied             // the store refuses to deliver the object
 	Unreachable        // the check has failed, and proves nothing
 )
 
@@ -55,6 +56,8 @@ func Of(err error) Result {
 		return Newer
 	case errors.Is(err, objstore.ErrArchived):
 		return Archived
+	case errors.Is(err, objstore.ErrRefused) && !errors.Is(err, objstore.ErrNoCopyInReach):
+		return Denied
 	}
 	return Unreachable
 }
@@ -64,7 +67,7 @@ func (r Result) Lost() bool { return r == Missing || r == Damaged }
 
 // String returns the result's name, in lower case.
 func (r Result) String() string {
-	return [...]string{"intact", "missing", "damaged", "newer", "archived", "unreachable"}[r]
+	return [...]string{"intact", "missing", "damaged", "newer", "archived", "denied", "unreachable"}[r]
 }
 
 // Probe reads an object's first byte. That costs as much as a Stat, which would succeed for an

@@ -25,6 +25,7 @@ func TestChecksDifferOnlyInHowMuchTheyReadAndEvictNothing(t *testing.T) {
 		{"only in the cache", Missing, Missing, Missing, Missing},
 		{"good only in the cache", Intact, Intact, Intact, Damaged},
 		{"archived", Intact, Archived, Archived, Archived},
+		{"denied", Intact, Denied, Denied, Denied},
 		{"outage", Unreachable, Unreachable, Unreachable, Unreachable},
 	} {
 		t.Run(row.name, func(t *testing.T) {

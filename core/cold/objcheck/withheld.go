@@ -10,6 +10,6 @@ import (
 // object is archived or denied, or no member with a copy answers. Such an error proves no loss, but
 // may last for months, so the work on other objects must not wait for it.
 func IsWithheld(err error) bool {
-	return errors.Is(err, objstore.ErrArchived) || errors.Is(err, objstore.ErrRefused) ||
-		errors.Is(err, objstore.ErrNoCopyInReach)
+	result := Of(err)
+	return result == Archived || result == Denied || errors.Is(err, objstore.ErrNoCopyInReach)
 }

@@ -2,19 +2,17 @@ package leader
 
 import (
 	"context"
-	"errors"
 
-	"ursula/core/base/formats"
 	"ursula/core/cold"
 	"ursula/core/cold/manifest"
-	"ursula/core/cold/objcheck"
 	"ursula/core/cold/repair"
+	"ursula/core/cold/rootcheck"
 )
 
 // cannotCheck reports whether an error concerns one object or document, proves no loss, and may
 // last. A repair reports that object, and goes on with the others.
 func cannotCheck(err error) bool {
-	return objcheck.IsWithheld(err) || errors.Is(err, formats.ErrNewer)
+	return rootcheck.IsFault(err) && !manifest.IsLost(err)
 }
 
 // readNeeds is cold.ReadNeeds, but leaves out what cannotCheck accepts, and lists that. If the list
@@ -35,7 +33,7 @@ func (n *Node) readNeeds(
 	for _, part := range needs.Parts {
 		if cannotCheck(part.Unread) {
 			unchecked = append(unchecked, uncheckedPart(g.ID(), part.BackupNote, part.Unread))
-		} else if part.Unread != nil {
+		} else if part.Unread != nil && !manifest.IsLost(part.Unread) {
 			return nil, nil, part.Unread
 		}
 	}

@@ -198,7 +198,7 @@ func (v *surveyor) addPart(ctx context.Context, part cold.PartNeeds) error {
 	if part.Lost != nil {
 		return v.addLostPart(ctx, part.BackupNote, !errors.Is(part.Lost, objstore.ErrNotFound))
 	}
-	badTables := part.TablesLost || part.Unread != nil
+	badTables := part.Unread != nil
 	for _, key := range part.Keys {
 		if id, _ := coldobject.ParseAnyKey(key); badTables || key == id.PrivateKey() {
 			// Nothing has read an object with a private key.
@@ -217,7 +217,7 @@ func (v *surveyor) addPart(ctx context.Context, part cold.PartNeeds) error {
 
 // compare finds the needed objects that are missing or damaged.
 func (v *surveyor) compare(ctx context.Context) error {
-	listed, err := v.list(ctx)
+	listed, err := rootcheck.Listed(ctx, v.options.Objects, v.sizes)
 	if err != nil {
 		return err
 	}
@@ -226,7 +226,8 @@ func (v *surveyor) compare(ctx context.Context) error {
 	}
 	var unlisted, suspects []string
 	for _, key := range slices.Sorted(maps.Keys(v.sizes)) {
-		switch size, ok := listed[key]; {
+		object, ok := listed[key]
+		switch size, ok := object.Size, ok && !object.Archived; {
 		case v.suspects[key], ok && (size == 0 || size != v.sizes[key] && v.sizes[key] != 0):
 			suspects = append(suspects, key)
 		case !ok:
@@ -237,30 +238,6 @@ func (v *surveyor) compare(ctx context.Context) error {
 		return err
 	}
 	return v.examine(ctx, suspects, rootcheck.Whole)
-}
-
-// list returns the sizes of the needed objects that the store lists, unless as archived.
-func (v *surveyor) list(ctx context.Context) (map[string]int64, error) {
-	prefixes, listed := make(map[string]bool), make(map[string]int64)
-	for key := range v.sizes {
-		id, _ := coldobject.ParseAnyKey(key)
-		if key == id.PrivateKey() {
-			prefixes[coldobject.PrivatePrefix+coldobject.Prefix(id.Group)] = true
-		} else {
-			prefixes[coldobject.Prefix(id.Group)] = true
-		}
-	}
-	for _, prefix := range slices.Sorted(maps.Keys(prefixes)) {
-		for object, err := range v.options.Objects.List(ctx, prefix) {
-			if err != nil {
-				return nil, err
-			}
-			if _, needed := v.sizes[object.Key]; needed && !object.Archived {
-				listed[object.Key] = object.Size
-			}
-		}
-	}
-	return listed, nil
 }
 
 // examine reads objects, and records those that fail.
