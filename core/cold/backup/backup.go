@@ -71,6 +71,15 @@ func (s *Status) countSavedParts() {
 	}
 }
 
+func find(all []Status, id manifest.BackupID) (Status, bool) {
+	for _, s := range all {
+		if s.Name == id.Name && s.Request == id.Request {
+			return s, true
+		}
+	}
+	return Status{}, false
+}
+
 // Groups gives access to the metadata entries of all groups in the cluster, including groups that
 // other nodes lead.
 type Groups interface {
