@@ -55,6 +55,12 @@ type FS interface {
 	Stat(name string) (size int64, err error)
 	// Age returns how long ago a file's content changed.
 	Age(name string) (time.Duration, error)
+	// Identify returns a text that tells a file or directory from its copies and successors. It
+	// survives renames and reboots. It is empty if the file system cannot tell.
+	Identify(name string) (string, error)
+	// Mount returns a text that changes when the machine reboots, or a directory's file system is
+	// mounted again. It is empty if the system cannot tell.
+	Mount(dir string) (string, error)
 	// Free returns the free space of a directory's file system.
 	Free(dir string) (bytes int64, err error)
 	// SyncDir makes the directory's entries durable.

@@ -121,6 +121,18 @@ func (w *Watched) Age(name string) (time.Duration, error) {
 	return w.fs.Age(name)
 }
 
+// Identify implements FS.
+func (w *Watched) Identify(name string) (string, error) {
+	defer w.end(w.begin(0))
+	return w.fs.Identify(name)
+}
+
+// Mount implements FS.
+func (w *Watched) Mount(dir string) (string, error) {
+	defer w.end(w.begin(0))
+	return w.fs.Mount(dir)
+}
+
 // Free implements FS.
 func (w *Watched) Free(dir string) (int64, error) {
 	defer w.end(w.begin(0))

@@ -14,7 +14,7 @@ func (m *FS) KillClone() *FS {
 	defer m.mu.Unlock()
 	var copies clones
 	defer copies.forget()
-	return newFS(copies.of(m.root), copies.of(m.working))
+	return newFS(copies.of(m.root), copies.of(m.working), m.mount)
 }
 
 // clones lists the nodes that have a copy. A node can have several names: present, durable and
@@ -35,7 +35,7 @@ func (copies *clones) of(n *node) *node {
 		return n.clone
 	}
 	copied := &node{
-		data: n.data.clone(), synced: n.synced.clone(), shortest: n.shortest,
+		id: n.id, data: n.data.clone(), synced: n.synced.clone(), shortest: n.shortest,
 		dirty: maps.Clone(n.dirty), holes: maps.Clone(n.holes), changed: n.changed,
 	}
 	n.clone, *copies = copied, append(*copies, n)
@@ -59,13 +59,13 @@ func (copies *clones) of(n *node) *node {
 func (m *FS) CrashClone(rng *rand.Rand) *FS {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	return newFS(m.root.crash(rng), m.working.crash(rng))
+	return newFS(m.root.crash(rng), m.working.crash(rng), m.mount+1)
 }
 
 func (n *node) crash(rng *rand.Rand) *node {
 	if n.dir == nil {
 		data := n.crashContent(rng)
-		after := &node{data: data, synced: data.clone(), shortest: data.size, holes: maps.Clone(n.holes), changed: n.changed}
+		after := &node{id: n.id, data: data, synced: data.clone(), shortest: data.size, holes: maps.Clone(n.holes), changed: n.changed}
 		maps.DeleteFunc(after.holes, func(i int64, _ bool) bool { return i >= int64(len(data.pages)) || data.pages[i] != nil })
 		return after
 	}
@@ -73,7 +73,7 @@ func (n *node) crash(rng *rand.Rand) *node {
 	for _, name := range slices.Sorted(maps.Keys(entries)) {
 		entries[name] = entries[name].crash(rng)
 	}
-	return &node{dir: &directory{entries: entries, durable: maps.Clone(entries)}, changed: n.changed}
+	return &node{id: n.id, dir: &directory{entries: entries, durable: maps.Clone(entries)}, changed: n.changed}
 }
 
 // crash returns the surviving entries. Each unsynced change survives with probability 1/2, together

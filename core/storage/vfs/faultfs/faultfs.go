@@ -61,8 +61,9 @@ const (
 // FS is the file system. All methods may be called concurrently.
 type FS struct {
 	mu       sync.Mutex
-	root     *node // base of absolute paths
-	working  *node // base of relative paths
+	root     *node  // base of absolute paths
+	working  *node  // base of relative paths
+	mount    uint64 // counts power cuts
 	rules    []*Rule
 	counts   map[Op]int
 	faults   int // see Faults
@@ -74,10 +75,10 @@ type FS struct {
 var _ vfs.FS = (*FS)(nil)
 
 // New returns an empty file system without faults and without a space limit.
-func New() *FS { return newFS(newDirectory(), newDirectory()) }
+func New() *FS { return newFS(newDirectory(), newDirectory(), 0) }
 
-func newFS(root, working *node) *FS {
-	m := &FS{root: root, working: working, counts: make(map[Op]int), budget: -1}
+func newFS(root, working *node, mount uint64) *FS {
+	m := &FS{root: root, working: working, mount: mount, counts: make(map[Op]int), budget: -1}
 	m.eachFile(func(n *node) { m.used += n.space() })
 	return m
 }

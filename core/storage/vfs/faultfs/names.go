@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"io"
 	"maps"
+	"math/rand/v2"
 	"path"
 	"slices"
 	"strings"
@@ -35,7 +36,7 @@ func (m *FS) Create(name string) (vfs.File, error) {
 func (m *FS) openOrCreate(name string) (*File, error) {
 	at, err := m.resolve(name)
 	if err == nil && at.node == nil {
-		at.node = &node{changed: time.Now()}
+		at.node = &node{id: rand.Uint64(), changed: time.Now()}
 		err = m.link(at, "", at.node)
 	}
 	if err != nil {
@@ -210,6 +211,20 @@ func (m *FS) Age(name string) (time.Duration, error) {
 	return time.Since(at.node.changed), nil
 }
 
+// Identify implements vfs.FS. Clones keep the identities of their files.
+func (m *FS) Identify(name string) (string, error) {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	at, err := m.lookup(OpOpen, name)
+	if err != nil {
+		return "", err
+	}
+	return fmt.Sprintf("%016x", at.node.id), nil
+}
+
+// Mount implements vfs.FS. CrashClone changes it, and KillClone does not.
+func (m *FS) Mount(string) (string, error) { return fmt.Sprintf("%016x", m.mount), nil }
+
 // dirEntry is a resolved path.
 type dirEntry struct {
 	parent *directory // nil for "/" and "."
@@ -299,7 +314,7 @@ type entryChange struct {
 }
 
 func newDirectory() *node {
-	return &node{dir: &directory{entries: make(map[string]*node), durable: make(map[string]*node)}, changed: time.Now()}
+	return &node{id: rand.Uint64(), dir: &directory{entries: make(map[string]*node), durable: make(map[string]*node)}, changed: time.Now()}
 }
 
 func (d *directory) apply(c entryChange) {

@@ -10,6 +10,7 @@ import (
 // node is an inode: a directory, or a file's content in the cache and on the disk.
 type node struct {
 	dir *directory // nil for a file
+	id  uint64     // random; see FS.Identify
 
 	data, synced content
 	shortest     int64 // the least size since the last successful sync
