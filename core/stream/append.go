@@ -40,6 +40,7 @@ func (m *Machine) append(c *Command, events []Event) (Result, []Event) {
 	from, first := s.tail, s.records
 	var stored []byte
 	if len(c.Data) > 0 {
+		m.renewIfDue(s)
 		stored = m.store(s, c)
 	}
 	if c.Seq != "" {

@@ -143,9 +143,11 @@ func TestSnapshotSplitsHotBytes(t *testing.T) {
 }
 
 func TestNewerEncodingsAreNotMalformed(t *testing.T) {
-	counters := func(featureVersion uint64) []byte {
+	counters := func(featureVersion uint64, more ...uint64) []byte {
 		return items(func(e *itemWriter) {
-			e.item(itemCounters, func(b []byte) []byte { return appendUints(b, []uint64{0, 0, 0, 0, 0, featureVersion, 0, 7}) })
+			e.item(itemCounters, func(b []byte) []byte {
+				return appendUints(b, append([]uint64{0, 0, 0, 0, 0, featureVersion, 0, 7}, more...))
+			})
 		})
 	}
 	entry := binary.AppendUvarint(appendBytes(binary.AppendUvarint(appendBytes(nil, "v1/a"), 1), "text/plain"), knownFlags+1)
@@ -168,7 +170,9 @@ func TestNewerEncodingsAreNotMalformed(t *testing.T) {
 			t.Errorf("%s: %v", what, err)
 		}
 	}
-	if _, err := NewRebuild(nil, counters(feature.Newest), nil); !errors.Is(err, ErrCodec) {
-		t.Errorf("too many counters at this feature version: %v", err)
+	for _, state := range [][]byte{counters(feature.Renewal - 1), counters(feature.Newest, 7)} {
+		if _, err := NewRebuild(nil, state, nil); !errors.Is(err, ErrCodec) {
+			t.Errorf("too many counters for their feature version: %v", err)
+		}
 	}
 }

@@ -95,7 +95,7 @@ type Command struct {
 
 	// Ref and ID say what the command refers to:
 	//   - Ref identifies the reference that a fork holds to its source. It is unique for each fork.
-	//   - ID is the incarnation that the stream called Name must have.
+	//   - ID is the incarnation that the stream called Name must have, or the floor in OpRenew.
 	Ref string
 	ID  uint64
 

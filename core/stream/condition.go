@@ -6,6 +6,9 @@ import (
 	"fmt"
 	"slices"
 	"strconv"
+	"strings"
+
+	"ursula/core/base/feature"
 )
 
 // ErrPrecondition means that a command's Condition does not hold.
@@ -70,6 +73,38 @@ func AttributesTag(incarnation uint64, attributes string) string {
 	return fmt.Sprintf(`"%d:a:%x"`, incarnation, sum[:16])
 }
 
+// CheckAttributes checks a condition on the stream's attributes. It also accepts their tags from
+// the stream's earlier incarnations, because an append can begin a new one.
+func (i *Info) CheckAttributes(c *Condition) error {
+	current := AttributesTag(i.CurrentIncarnation(), i.Attributes)
+	_, content, _ := strings.Cut(current, ":")
+	updated := func(tags []string) []string {
+		tags = slices.Clone(tags)
+		for n, tag := range tags {
+			number, rest, _ := strings.Cut(strings.TrimPrefix(tag, `"`), ":")
+			incarnation, err := strconv.ParseUint(number, 10, 64)
+			if err == nil && rest == content && i.ID <= incarnation && incarnation < i.CurrentIncarnation() {
+				tags[n] = current
+			}
+		}
+		return tags
+	}
+	return (&Condition{Match: updated(c.Match), NoneMatch: updated(c.NoneMatch)}).Check(current)
+}
+
+// checkAttributes checks the condition of an OpAttributes.
+func (m *Machine) checkAttributes(s *state, c *Condition) error {
+	switch {
+	case c == nil:
+		return nil
+	case m.featureVersion < feature.Renewal:
+		return c.Check(AttributesTag(s.currentIncarnation(), s.attributes()))
+	}
+	info := s.info()
+	info.Attributes = s.attributes()
+	return info.CheckAttributes(c)
+}
+
 // Version returns the Version that the stream had right after the command that produced r. The
 // command must be a create, an append, a change of attributes, or one whose Condition failed. For
 // these, r.Next is the stream's tail.
@@ -101,14 +136,10 @@ func (s *state) versioned(r Result, grew bool) Result {
 	return r
 }
 
-// checkCondition checks a command's If-Match and If-None-Match tags. For OpAttributes it compares
-// them with the ETag of the stream's attributes, and for other commands with the stream's ETag.
+// checkCondition compares a command's If-Match and If-None-Match tags with the stream's ETag.
 func (s *state) checkCondition(c *Command) error {
-	switch {
-	case c.If == nil:
+	if c.If == nil {
 		return nil
-	case c.Op == OpAttributes:
-		return c.If.Check(AttributesTag(s.currentIncarnation(), s.attributes()))
 	}
 	return c.If.Check(Version{s.currentIncarnation(), s.tail, s.closed}.Tag())
 }

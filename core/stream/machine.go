@@ -28,6 +28,9 @@ type Machine struct {
 	streams    streamSet
 	pending    sortedMap[Name, struct{}] // names of the pending forks: those still being created
 	lastStream uint64                    // the newest incarnation (stream ID)
+	// floor is the lowest incarnation that appended bytes may carry (see renewal.go); 0 if no start
+	// was suspect.
+	floor uint64
 	// removed is the latest creation time of a removed stream (see retireIdentity); 0 below
 	// feature.Identity.
 	removed int64
@@ -174,6 +177,11 @@ func (m *Machine) validateAndApply(c *Command, events []Event) (Result, []Event)
 		invariants.Mark("stream: a command is applied after a split has moved its slot")
 		return Result{Err: err}, events
 	}
+	if m.passesFloor(c) {
+		if err := m.passFloor(); err != nil {
+			return Result{Err: err}, events
+		}
+	}
 	m.now, m.streams.inCommand = c.Now, true
 	defer m.streams.endCommand()
 	r, events := m.apply(c, events)
@@ -261,6 +269,8 @@ func (m *Machine) apply(c *Command, events []Event) (Result, []Event) {
 		return m.releaseShared(c), events
 	case OpUpgrade:
 		return m.upgrade(c), events
+	case OpRenew:
+		return m.setFloor(c.ID), events
 	case OpBucket:
 		return m.changeBucket(c), events
 	case OpDate:

@@ -39,8 +39,9 @@ func (i *Info) Written(position uint64) Offset {
 }
 
 // CurrentIncarnation returns the stream's current incarnation: the one that the offsets of newly
-// appended bytes carry. This is usually the stream's ID, but a restore changes it. If the stream
-// uses legacy offsets, which carry no incarnation, Present returns the stream's ID.
+// appended bytes carry. This is usually the stream's ID, but a restore changes it, and so does
+// the first append after an OpRenew. If the stream uses legacy offsets, which carry no incarnation,
+// it is the stream's ID.
 func (i *Info) CurrentIncarnation() uint64 { return i.History.currentIncarnation(i.ID) }
 
 // Check returns ErrForeignOffset if the offset does not belong to this stream.
@@ -79,6 +80,9 @@ func (i *Info) OtherIncarnation(o Offset) uint64 {
 // Beginning.
 func (i *Info) Resume(o Offset) Offset {
 	o = i.Resolve(o)
+	if o.Position > i.Tail && i.Check(o) == nil { // see Machine.CheckNotLost
+		return i.At(i.Tail)
+	}
 	for p := i.History; p != nil; p = p.Before {
 		if p.To < o.Position && i.At(p.To).Incarnation == o.Incarnation {
 			if p.To < i.First {
@@ -88,6 +92,12 @@ func (i *Info) Resume(o Offset) Offset {
 		}
 	}
 	return i.Beginning()
+}
+
+// Lost reports whether an offset that this stream has issued is in bytes that it has lost since.
+// Unlike Check, it is right for an outdated Info too, which lacks later incarnations.
+func (i *Info) Lost(o Offset) bool {
+	return i.Check(o) != nil && (o.Legacy() || o.Incarnation < i.CurrentIncarnation())
 }
 
 // MaxForkDepth bounds the length of a fork's chain of sources. A read of inherited bytes may visit

@@ -49,6 +49,9 @@ const (
 	// OpImportProducer sets the state of a migrated stream's producer; with Close, it removes the
 	// producer.
 	OpImportProducer Op = 31
+
+	// OpRenew sets the floor in ID, after a start that may have lost entries (see renewal.go).
+	OpRenew Op = 32
 )
 
 // operations has a row for each Op. All code that treats operations by class reads this table. The
@@ -83,6 +86,7 @@ var operations = [...]properties{
 	OpFold:           {feature.Applications, byNode, reservesDisk, noQuota, checkpointed, sendOnce, newIncarnation, (*Command).validFold},
 	OpImport:         {feature.Extensions, byNode, skipsDiskCheck, noQuota, checkpointed, sendOnce, noIncarnation, nil},
 	OpImportProducer: {feature.Extensions, byNode, skipsDiskCheck, noQuota, checkpointed, sendOnce, noIncarnation, nil},
+	OpRenew:          {feature.Renewal, byNode, skipsDiskCheck, noQuota, bookkeeping, sendOnce, noIncarnation, (*Command).validRenew},
 }
 
 // properties is a row of the operations table.
@@ -130,6 +134,7 @@ const (
 	//   - It prepares for a later operation that frees space (OpDate, OpBucket, OpUpgrade).
 	//   - It completes work that was accepted earlier, such as the creation of a fork.
 	//   - It changes how slots are assigned to groups, like OpSplit.
+	//   - A leader needs it before it serves, like OpRenew.
 	skipsDiskCheck
 )
 

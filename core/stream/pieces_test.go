@@ -147,6 +147,7 @@ func TestPieceFormatIsPinned(t *testing.T) {
 		t.Error("the tag is accepted without a flush")
 	}
 	m := NewMachine(0)
+	m.featureVersion = feature.FlushPieces
 	m.Apply(&piece, nil)
 	golden(t, "testdata/unfinished.v10.hex", snapshotOf(t, m))
 }

@@ -161,6 +161,7 @@ func (v *Salvage) Apply(c *Command, events []Event) []Event {
 		return events
 	}
 	v.confirm(c)
+	v.passFloor(c)
 	if c.Op == OpSweep {
 		v.undoCompactions(c.Objects)
 	}

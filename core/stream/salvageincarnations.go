@@ -31,6 +31,17 @@ func (v *Salvage) useIncarnations(c *Command, lastBefore uint64) {
 	v.doubted = v.m.lastStream
 }
 
+// passFloor moves the counter as the first write after an OpRenew did, even if the replay skips c.
+// That makes the counter right whatever was guessed before, so later streams would confirm wrong
+// guesses. passFloor keeps the counter too high instead.
+func (v *Salvage) passFloor(c *Command) {
+	m := v.m
+	if m.passesFloor(c) && c.validate() == nil && m.moved(c) == nil && m.passFloor() == nil && v.unconfirmed() {
+		m.lastStream += MaxGroups
+		v.doubted = m.lastStream
+	}
+}
+
 // renumber is called when the original run may have just created a stream under name. If an earlier
 // stream of that name has an unconfirmed incarnation, renumber gives it one that the original run
 // cannot have reached.

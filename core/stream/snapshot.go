@@ -21,6 +21,7 @@ type Snapshot struct {
 	counters       [5]uint64
 	featureVersion uint64
 	removed        int64
+	floor          uint64
 	slots          *slots // nil unless the group is the parent or the child of a split
 	logIndex       uint64
 	streams        *streamSet
@@ -51,6 +52,7 @@ func (m *Machine) Freeze() *Snapshot {
 		counters:       [5]uint64{m.lastStream, m.lastOutbox, m.lastObject, m.lastVersion, uint64(m.time)},
 		featureVersion: m.featureVersion,
 		removed:        m.removed,
+		floor:          m.floor,
 		logIndex:       m.logIndex,
 		streams:        m.streams.frozen(),
 		totals:         totals{m.local.expired, m.local.internal, maps.Clone(m.local.overheads)},
@@ -181,8 +183,11 @@ func (s *Snapshot) writeCounters(e *itemWriter) {
 	if s.featureVersion >= feature.Extensions {
 		counters = append(slices.Clip(counters), s.featureVersion)
 	}
-	if s.removed != 0 {
+	if s.removed != 0 || s.floor != 0 {
 		counters = append(counters, uint64(s.removed))
+	}
+	if s.floor != 0 {
+		counters = append(counters, s.floor)
 	}
 	e.item(itemCounters, func(b []byte) []byte { return appendUints(b, counters) })
 	if s.slots != nil {
@@ -377,15 +382,14 @@ func (in *restorer) register(s *state) {
 }
 
 // setCounters decodes the item that holds the group's counters (see writeCounters). The item has
-// five counters. Up to two optional values follow, and each is 0 if it is absent: the feature
-// version, and m.removed, which keeps the identities of removed streams from being reused (see
-// retireIdentity).
+// five counters. Up to three optional values follow, and each is 0 if it is absent: the feature
+// version, m.removed and m.floor.
 func (m *Machine) setCounters(d *Decoder) {
 	c := d.uints()
 	if len(c) >= 6 {
 		d.failWith(checkFeatureVersion(c[5]))
 	}
-	if len(c) < 5 || len(c) > 7 {
+	if len(c) < 5 || len(c) > 8 || len(c) == 8 && c[5] < feature.Renewal {
 		d.Fail()
 		return
 	}
@@ -394,8 +398,11 @@ func (m *Machine) setCounters(d *Decoder) {
 	if len(c) >= 6 {
 		m.featureVersion = c[5]
 	}
-	if len(c) == 7 {
+	if len(c) >= 7 {
 		m.removed = int64(c[6])
+	}
+	if len(c) == 8 {
+		m.floor = c[7]
 	}
 }
 

@@ -132,6 +132,7 @@ func (m *Machine) newGroup(group uint32) *Machine {
 		generation:     m.generation,
 		parent:         m.Group(),
 		lastStream:     m.lastStream - uint64(m.Group()) + uint64(group),
+		floor:          m.floor,
 		lastVersion:    m.lastVersion,
 		time:           m.time,
 		removed:        m.removed,

@@ -264,7 +264,7 @@ func (m *Machine) setAttributes(c *Command, events []Event) (Result, []Event) {
 	if err != nil {
 		return Result{Err: err}, events
 	}
-	if err := s.checkCondition(c); err != nil {
+	if err := m.checkAttributes(s, c.If); err != nil {
 		return s.conditionFailed(c, err), events
 	}
 	if s.attributes() != string(c.Attributes) {

@@ -73,10 +73,14 @@ const (
 	// Release 0.9 cannot decode them.
 	FlushPieces = 9
 
+	// Renewal (release 0.11) adds stream.OpRenew, after which streams get new incarnations as they
+	// grow. A condition on attributes accepts the tags of a stream's earlier incarnations.
+	Renewal = 10
+
 	// Oldest is the lowest feature version of a running cluster or standalone node. Older data
 	// directories are raised to it at their start. Groups and stored data may have any version.
 	Oldest = FlushPieces
 
 	// Newest is the highest feature version that this build supports.
-	Newest = FlushPieces
+	Newest = Renewal
 )
