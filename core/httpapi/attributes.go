@@ -48,7 +48,7 @@ func (h *attributeHandler) get(w http.ResponseWriter, r *http.Request, t target)
 	}
 	head, tag := w.Header(), stream.AttributesTag(info.CurrentIncarnation(), info.Attributes)
 	setETag(head, tag)
-	if err := (&stream.Condition{Match: match}).Check(tag); err != nil {
+	if err := info.CheckAttributes(&stream.Condition{Match: match}); err != nil {
 		return err
 	}
 	head["Cache-Control"] = noStore

@@ -114,7 +114,7 @@ func (c *caching) control(q *query, page *store.Page) []string {
 		return c.tail
 	case from.Position == 0:
 		return c.first
-	case from.Incarnation != page.Info.CurrentIncarnation():
+	case from.Legacy(), from.Position <= page.Info.Base:
 		return c.tail
 	}
 	return c.page

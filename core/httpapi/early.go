@@ -49,7 +49,8 @@ type earlyAppend struct {
 	propose func() (stream.Result, error)
 	present store.Reader
 
-	incarnation uint64        // current incarnation of the stream that has refused the append
+	id          uint64        // Info.ID of the stream that has refused the append
+	incarnation uint64        // its current incarnation then, which the next append may change
 	refusal     appendOutcome // of the first attempt
 	latest      appendOutcome // the answer, unless another attempt follows
 	final       bool          // no attempt may follow
@@ -61,7 +62,7 @@ func (e *earlyAppend) bind() bool {
 	if info == nil {
 		return false
 	}
-	e.incarnation = info.CurrentIncarnation()
+	e.id, e.incarnation = info.ID, info.CurrentIncarnation()
 	if e.command.Identity == "" {
 		e.command.Identity = info.Identity()
 	}
@@ -84,7 +85,7 @@ func (e *earlyAppend) retry() {
 	}
 	result, err := e.propose()
 	isStored := err == nil && !result.Duplicate
-	isFromOtherStream := result.Info != nil && result.Info.CurrentIncarnation() != e.incarnation
+	isFromOtherStream := result.Info != nil && result.Info.ID != e.id
 	switch {
 	case isDeleted(err):
 		e.endAsDeleted(err)
@@ -107,7 +108,7 @@ func (e *earlyAppend) lookUp(ctx context.Context) *stream.Info {
 	case isDeleted(err):
 		e.endAsDeleted(err)
 	case err != nil:
-	case info.CurrentIncarnation() != e.incarnation:
+	case info.ID != e.id:
 		e.endAsReplaced()
 	default:
 		return &info

@@ -47,6 +47,17 @@ func (h *earlyFixture) expectOriginalRefusal(answered <-chan timedResponse) {
 	}
 }
 
+func TestEarlyAppendsOutlastARenewal(t *testing.T) {
+	testEarlyAppends(t, nil, func(h *earlyFixture) {
+		h.expect(h.produce(0, 0), http.StatusOK, 0)
+		h.store.Renew()
+		second, third := h.produce(0, 2), h.produce(0, 3)
+		h.expect(h.produce(0, 1), http.StatusOK, 0)
+		h.expect(second, http.StatusOK, 0)
+		h.expect(third, http.StatusOK, 0)
+	})
+}
+
 func TestAnEarlyAppendStaysOutOfTheNextStream(t *testing.T) {
 	for name, sameIdentity := range map[string]bool{"new identity": false, "same identity": true} {
 		t.Run(name, func(t *testing.T) {

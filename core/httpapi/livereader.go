@@ -185,6 +185,9 @@ func (r *liveReader) read(ctx context.Context) (*store.Page, error) {
 	if page.Info.ID != r.enc.info.ID {
 		return page, stream.ErrNotFound
 	}
+	if current := page.Info.CurrentIncarnation(); current > r.incarnation { // an append has renewed it
+		r.incarnation, r.enc.info.History = current, page.Info.History
+	}
 	r.mem, err = r.h.load(ctx, r.grant.Client, page, &r.enc, r.zip != nil)
 	return page, err
 }

@@ -135,12 +135,13 @@ func checkCovered(info *stream.Info, r *store.ReadRequest) error {
 		from = info.At(info.First)
 	}
 	newest := info.CurrentIncarnation()
-	if info.Fold != nil {
+	// A renewal's incarnation may be lower than the fold's. Its offsets are beyond this tail.
+	if info.Fold != nil && from.Position <= info.Tail {
 		newest = max(newest, info.Fold.ID)
 	}
 	switch {
 	case !r.Now && info.OtherIncarnation(r.From) > newest:
-		return errNotYet // the offset is from a stream or a fold that was created since
+		return errNotYet // the offset is from a stream, a fold or a renewal since
 	case !r.Now && info.Check(r.From) != nil, info.Closed:
 		return nil
 	case r.Now, from.Position >= info.Tail:

@@ -191,7 +191,7 @@ func (d *draft) finish() manifest.GroupStatus {
 	s := d.status
 	for name, id := range d.newest {
 		info, err := stats[name].Info, stats[name].Err
-		if err == nil && info.CurrentIncarnation() <= id || errors.Is(err, stream.ErrMoved) {
+		if err == nil && info.ID <= id || errors.Is(err, stream.ErrMoved) {
 			// The stream is live again (its expiry was undone), or a split has moved it and its new
 			// group reports it.
 			continue

@@ -33,3 +33,12 @@ func (s *Store) Restore(backup []byte) error {
 	s.machine = m
 	return nil
 }
+
+// Renew does what follows a suspect start: each stream gets a new incarnation with its next append.
+func (s *Store) Renew() {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	for _, c := range s.machine.RenewalCommands(0) {
+		s.apply(c)
+	}
+}
