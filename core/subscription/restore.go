@@ -38,9 +38,7 @@ func Restore(key string, value []byte, find func(stream.Name) (stream.Info, erro
 	case err != nil || link.Left(info, true) || info.Check(link.Acked) == nil:
 		return nil, err
 	}
-	moved := link.MoveTo(info.Resume(link.Acked))
-	moved.Skipped = link.Skipped
-	return moved.Encode(), nil
+	return link.Resume(info).Encode(), nil
 }
 
 // BucketCreated returns the newest creation time of a bucket that its subscriptions in these groups

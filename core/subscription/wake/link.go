@@ -27,6 +27,17 @@ func (l Link) MoveTo(to stream.Offset) Link {
 	return Link{Path: l.Path, Explicit: l.Explicit, Stream: l.Stream, Acked: to}
 }
 
+// Resume returns the link with its cursor moved back to where the stream's lost bytes began.
+func (l Link) Resume(info stream.Info) Link {
+	resume := info.Resume(l.Acked)
+	if resume.Position < info.Base {
+		resume = info.At(info.Base)
+	}
+	moved := l.MoveTo(resume)
+	moved.Skipped = l.Skipped
+	return moved
+}
+
 // Type is the link's type as clients see it.
 func (l Link) Type() string {
 	if l.Explicit {
@@ -54,6 +65,8 @@ func (l Link) Follow(info stream.Info, exists, selected bool) (next Link, keep b
 	switch {
 	case !exists:
 		return l, l.Explicit
+	case l.Stream == info.ID && info.Lost(l.Acked):
+		return l.Resume(info), true
 	case l.Stream == info.ID:
 		return l, true
 	}

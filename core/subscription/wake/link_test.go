@@ -38,6 +38,26 @@ func TestFollow(t *testing.T) {
 	}
 }
 
+// A group may lose the end of its log while the subscription's group keeps its own.
+func TestFollowMovesACursorOutOfLostBytes(t *testing.T) {
+	renewed := stream.Info{ID: 5, Tail: 30, History: &stream.OffsetHistory{
+		To: stream.MaxOffset, Incarnation: 9, Before: &stream.OffsetHistory{To: 10, Incarnation: 5},
+	}}
+	for _, c := range []struct {
+		info         stream.Info
+		cursor, want stream.Offset
+	}{
+		{renewed, at(5, 20), at(5, 10)},
+		{renewed, at(5, 7), at(5, 7)},
+		{renewed, at(9, 20), at(9, 20)},
+		{stream.Info{ID: 5, Tail: 10}, at(9, 20), at(9, 20)}, // from a replica that lags
+	} {
+		if got, _ := (wake.Link{Stream: 5, Acked: c.cursor}).Follow(c.info, true, true); got.Acked != c.want {
+			t.Errorf("the cursor %s moves to %s, want %s", c.cursor, got.Acked, c.want)
+		}
+	}
+}
+
 func TestAck(t *testing.T) {
 	view := wake.View{Path: "a", Stream: 3, Acked: at(3, 5), Info: stream.Info{ID: 3, Tail: 9}}
 	for position, valid := range map[uint64]bool{4: false, 5: true, 7: true, 9: true, 10: false} {
