@@ -13,6 +13,7 @@ import (
 	"ursula/core/base/trace"
 	"ursula/core/node"
 	"ursula/core/node/buckets"
+	"ursula/core/node/suspect"
 	"ursula/core/replication/forward"
 	"ursula/core/routing"
 	"ursula/core/store/namespace"
@@ -57,6 +58,9 @@ func serveNode(links *transport.Transport, n *node.Node, edgeKeys []string, list
 	serveMetadata(links, func(ctx context.Context, key string, version uint64) ([]byte, uint64, error) {
 		return n.ClusterMetadata(key).NextHere(ctx, version)
 	}, edgeKeys)
+	suspect.Call.Handle(links, func(_ context.Context, _ string, group uint32) (bool, error) {
+		return n.Host().IsSuspect(group), nil
+	})
 	countCall.Handle(links, func(_ context.Context, _ string, totals map[string]namespace.Used) (namespace.Count, error) {
 		return n.BucketPolicy().Count(totals), nil
 	})

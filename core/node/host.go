@@ -17,6 +17,7 @@ import (
 	"ursula/core/base/trace"
 	"ursula/core/node/datadir"
 	"ursula/core/node/replica"
+	"ursula/core/node/suspect"
 	"ursula/core/replication/forward"
 	"ursula/core/replication/group"
 	"ursula/core/replication/memgroup"
@@ -42,6 +43,7 @@ type Host struct {
 	indexer   *indexer
 	splitter  *routing.Splitter
 	notifier  *notifier
+	suspects  *suspect.Tracker
 	readIndex *forward.ReadIndex // nil on a standalone node
 	workers   *sync.WaitGroup
 	counts    *ClusterStats
@@ -235,6 +237,7 @@ func (h *Host) prepare(id uint32) (_ *opening, err error) {
 		Reserve:      func(int) error { return h.journal.reserve(g) },
 		Snapshots:    raftgroup.NewSnapshots(g.Snapshots),
 		FirstCommand: r.cold.recordSpan,
+		MayHaveLost:  h.mayHaveLost,
 		Cache:        h.indexer.cache,
 		Memory:       h.memory,
 		Repair:       h.repairSources(id),

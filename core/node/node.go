@@ -30,6 +30,7 @@ import (
 	"ursula/core/node/datadir"
 	"ursula/core/node/fork"
 	"ursula/core/node/replica"
+	"ursula/core/node/suspect"
 	"ursula/core/replication/forward"
 	"ursula/core/replication/group"
 	"ursula/core/routing"
@@ -156,7 +157,10 @@ func (n *Node) open(ctx context.Context) error {
 		return err
 	}
 	if n.Durable() {
-		if err := n.journal.open(&n.options, n.ceiling(), n.phase()); err != nil {
+		if err := n.journal.open(&n.options, n.ceiling(), n.phase(), n.directory.Suspect); err != nil {
+			return err
+		}
+		if err := n.beginRun(); err != nil {
 			return err
 		}
 	}
@@ -178,6 +182,7 @@ func (n *Node) open(ctx context.Context) error {
 		if err := (splitHost{n.host}).checkChildren(); err != nil {
 			return err
 		}
+		n.host.suspects.TryClear(ctx)
 	}
 	if n.options.Drill {
 		n.options.Starting("looking for the first stream to expire")
@@ -374,6 +379,7 @@ func (n *Node) wireHost(id datadir.NodeIdentity, slots *routing.Table) {
 		proposer:  n.proposer,
 		indexer:   n.indexer,
 		notifier:  events,
+		suspects:  &suspect.Tracker{Self: id.NodeID, Directory: n.directory, Groups: n.groups, Logger: o.Logger},
 		workers:   &n.workers,
 		counts:    &n.counts,
 		memory:    n.ceiling().replayMemory(),
@@ -415,7 +421,7 @@ func (n *Node) startWorkers() {
 		n.splitter.AdoptRestored(slots)
 	}
 	if n.Durable() {
-		workers = append(workers, n.indexer.run, n.indexer.runMerges)
+		workers = append(workers, n.indexer.run, n.indexer.runMerges, n.host.suspects.Run, n.refreshRun)
 	}
 	for _, c := range n.journal.compactors {
 		workers = append(workers, func(ctx context.Context) { c.Run(ctx, n.journal.logs) })

@@ -273,6 +273,9 @@ func (r *reader) beginRemote(ctx context.Context, g *replica.Group, name stream.
 // plan finds the first bytes of a page.
 func (r *reader) plan(m *stream.Machine, name stream.Name, now int64, q store.ReadRequest) (stream.Plan, error) {
 	info, err := m.Stat(name, now)
+	if err == nil && !q.Now {
+		err = m.CheckNotLost(&info, q.From)
+	}
 	if err != nil {
 		return stream.Plan{}, err
 	}

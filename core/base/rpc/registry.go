@@ -40,6 +40,7 @@ const (
 	Sync    Method = 41
 	Vitals  Method = 42 // describe the callee's disk, and how fast the caller answers
 	History Method = 43 // return the callee's recent append rate and latency
+	Suspect Method = 44 // report whether the callee's replica of a group may have lost entries
 )
 
 // Calls about a group's data. Package core/replication/forward encodes them.
@@ -141,6 +142,7 @@ func methods() map[Method]Entry {
 		Sync:         {"sync", Nodes | Edges},
 		Vitals:       {"vitals", Nodes},
 		History:      {"history", Nodes | Edges},
+		Suspect:      {"suspect", Nodes},
 	}
 }
 

@@ -86,6 +86,11 @@ type Directory struct {
 	updating iolock.Mutex // held while the identity is replaced
 	refused  atomic.Bool  // Refuse has begun, and may need the space of the probe
 
+	mount     string                 // vfs.FS.Mount of the directory
+	suspicion atomic.Pointer[string] // see Suspicion
+	recording iolock.Mutex           // held while runFile is replaced
+	running   bool                   // BeginRun was called; guarded by recording
+
 	// migrated returns once the directory has today's formats. The first call migrates it.
 	migrated func() error
 }
@@ -101,6 +106,9 @@ func Claim(o Options) (*Directory, error) {
 	d := &Directory{files: o.FS, dir: o.Dir, lock: lock, migrated: func() error { return nil }}
 	if err = d.syncExisting(); err == nil {
 		err = d.identify(&o)
+	}
+	if err == nil {
+		err = d.inspectRun()
 	}
 	if err != nil {
 		return nil, errors.Join(err, lock.Close())
@@ -263,6 +271,11 @@ func (d *Directory) RecordFeatureVersion(version uint64) error {
 	if err := d.migrated(); err != nil {
 		return err
 	}
+	if id := d.Identity(); id.Begun && id.FeatureVersion() < feature.Renewal && version >= feature.Renewal {
+		if err := d.BeginRun(); err != nil { // from now on, a start without runFile is suspect
+			return err
+		}
+	}
 	return d.update(func(id *NodeIdentity) { id.Version = max(id.Version, int(version)+featureOffset) })
 }
 
@@ -291,8 +304,8 @@ func (d *Directory) write(id NodeIdentity) error {
 	return nil
 }
 
-// Close unlocks the directory.
-func (d *Directory) Close() error { return d.lock.Close() }
+// Close records a clean stop, and unlocks the directory. Close the journal first.
+func (d *Directory) Close() error { return errors.Join(d.endRun(), d.lock.Close()) }
 
 // IndexPath returns the directory of the stream index in a data directory.
 func IndexPath(dir string) string { return path.Join(dir, "index") }

@@ -9,6 +9,7 @@ package raftgroup
 import (
 	"context"
 	"fmt"
+	"math/rand/v2"
 	"sync/atomic"
 	"time"
 
@@ -238,10 +239,25 @@ func (e *Engine) nodeOptions() raftnode.Options {
 	return n
 }
 
-func (e *Engine) firstEntry(start Start) []byte {
-	var c *stream.Command
-	e.replica.View(func(m *stream.Machine) { c = e.options.FirstCommand(m, start) })
-	return stream.AppendToBatch(stream.BeginBatch(nil), c)
+func (e *Engine) firstEntry(start Start) (entry []byte, err error) {
+	renews := false
+	if e.options.MayHaveLost != nil {
+		if renews, err = e.options.MayHaveLost(e.closing, e.options.Group, e.Voters()); err != nil {
+			return nil, err
+		}
+	}
+	var commands []*stream.Command
+	e.replica.View(func(m *stream.Machine) {
+		commands = append(commands, e.options.FirstCommand(m, start))
+		if renews {
+			commands = append(commands, m.RenewalCommands(rand.Uint64())...)
+		}
+	})
+	entry = stream.BeginBatch(nil)
+	for _, c := range commands {
+		entry = stream.AppendToBatch(entry, c)
+	}
+	return entry, nil
 }
 
 func (e *Engine) leadershipChanged(leads bool) {

@@ -1,6 +1,7 @@
 package raftgroup
 
 import (
+	"context"
 	"log/slog"
 	"time"
 
@@ -85,6 +86,10 @@ type Options struct {
 	// earlier entries, and before it serves requests. The function must not modify or keep the
 	// state machine that it is given. Optional.
 	FirstCommand func(*stream.Machine, Start) *stream.Command
+	// MayHaveLost reports whether the voters may all have lost an acknowledged entry. A new leader
+	// then commits stream.Machine.RenewalCommands with FirstCommand. It may block, and is called
+	// again after an error. Optional.
+	MayHaveLost func(ctx context.Context, group uint32, voters []string) (bool, error)
 	// Committed is called for each committed log entry with commands. The call comes before the
 	// entry is applied, so that a slow apply does not delay it. It must not block. Optional.
 	Committed func()

@@ -238,12 +238,14 @@ func (n *Node) commitFirst(term uint64) error {
 	for {
 		buggify.Delay("raftgroup: between the barrier and the first command of a term")
 		err := n.tryFirst(term)
-		if !errors.Is(err, raft.ErrLeadershipTransferInProgress) {
+		if !errors.Is(err, raft.ErrLeadershipTransferInProgress) && !errors.Is(err, errNoFirstEntry) {
 			return err
 		}
 		time.Sleep(transferPause)
 	}
 }
+
+var errNoFirstEntry = errors.New("the leader's first entry is not known yet")
 
 // tryFirst makes one attempt to commit Options.FirstEntry. Only one entry may be in flight at a
 // time, and a proposal that this node queued in an earlier term may not have finished yet. So
@@ -256,11 +258,16 @@ func (n *Node) tryFirst(term uint64) error {
 		return group.ErrShutdown
 	}
 	start := Start{Term: term, Applied: n.Applied(), Index: n.raft.LastIndex() + 1}
-	entry := n.options.FirstEntry(start)
+	entry, err := n.options.FirstEntry(start)
 	// The entry may record where the previous leadership's span of the log ends. Built from a state
 	// that lacks committed entries, it would make every replica record too early an end.
-	if !n.isCurrentIn(term) {
+	switch {
+	case !n.isCurrentIn(term) || n.raft.State() != raft.Leader:
 		return group.ErrNoLeader
+	case err != nil && n.options.Closing.Err() != nil:
+		return group.ErrShutdown
+	case err != nil:
+		return fmt.Errorf("%w: %w", errNoFirstEntry, err)
 	}
 	return n.raft.Apply(entry, 0).Error()
 }

@@ -74,7 +74,8 @@ type Options struct {
 	Violations *invariants.Violations
 
 	// FirstEntry returns the entry that a new leader commits before it serves. It is optional.
-	FirstEntry func(Start) []byte
+	// After an error it is called again, for as long as the leadership lasts.
+	FirstEntry func(Start) ([]byte, error)
 	Timings    func(entry []byte) *group.Timings // returns nil unless the entry is traced; optional
 	// LogFull requests a snapshot to shorten an in-memory log. It is optional.
 	LogFull <-chan struct{}

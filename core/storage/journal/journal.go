@@ -268,6 +268,9 @@ type Options struct {
 	// Fits is called before Open reads a segment into memory, with its size and the number of live
 	// records so far. Its error makes Open fail. Optional.
 	Fits func(segment, records int64) error
+	// BeforeCut is called before Open cuts off a torn tail, which may be damage to acknowledged
+	// records. Its error makes Open fail. Optional.
+	BeforeCut func() error
 	// Pacer is notified of every write, and paces the zeroing of spare segments. Optional.
 	Pacer *pacer.Pacer
 	// Phase, from 0 to 1, is the share by which each shard's first spare is smaller than the later

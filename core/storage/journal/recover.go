@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"io"
 	"path/filepath"
+	"slices"
 	"strings"
 
 	"ursula/core/base/formats"
@@ -51,6 +52,11 @@ func (j *Journal) recover(replay Replay) error {
 			return fmt.Errorf("journal: recover %s: %w", o.name, err)
 		}
 		j.lastNumber = number
+	}
+	if cut := j.options.BeforeCut; cut != nil && slices.ContainsFunc(r.open, func(o *opened) bool { return o.scan.torn }) {
+		if err := cut(); err != nil {
+			return fmt.Errorf("journal: recover: %w", err)
+		}
 	}
 	for _, o := range r.open {
 		if err := j.sealRecovered(o); err != nil {
