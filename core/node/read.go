@@ -340,5 +340,5 @@ func (r *reader) planRange(ctx context.Context, g *replica.Group, q *forward.Que
 	if err == nil {
 		found.Objects.Release() // the other node reads them
 	}
-	return stream.Plan{From: span.From, To: span.To, Spans: found.Spans, Ends: found.Ends}, err
+	return stream.Plan{Info: stream.Info{History: found.History}, From: span.From, To: span.To, Spans: found.Spans, Ends: found.Ends}, err
 }

@@ -213,7 +213,7 @@ func (p planner) here(ctx context.Context, g *replica.Group, r *page.Range) (pla
 func (p planner) remote(ctx context.Context, g *replica.Group, r *page.Range) (page.Plan, error) {
 	if r.Ahead || p.cacheAll && !r.Ends {
 		if spans := p.cache.plan(ctx, p, g, r); len(spans) > 0 || r.Ahead {
-			return page.Plan{Spans: spans, Objects: p.objects.Pin(g.ID)}, nil
+			return page.Plan{History: p.cache.history(r.ID), Spans: spans, Objects: p.objects.Pin(g.ID)}, nil
 		}
 	}
 	plan, err := g.Remote.Plan(ctx, &forward.Query{
@@ -226,7 +226,7 @@ func (p planner) remote(ctx context.Context, g *replica.Group, r *page.Range) (p
 	case r.Ends:
 		return page.Plan{Spans: []stream.Span{{From: r.From, To: r.To}}, Ends: []uint64{plan.From}}, nil
 	}
-	return page.Plan{Spans: plan.Spans, Ends: plan.Ends, Objects: p.objects.Pin(g.ID)}, nil
+	return page.Plan{History: plan.Info.History, Spans: plan.Spans, Ends: plan.Ends, Objects: p.objects.Pin(g.ID)}, nil
 }
 
 func locate(g *replica.Group, r *page.Range) (plan page.Plan, err error) {
@@ -235,7 +235,7 @@ func locate(g *replica.Group, r *page.Range) (plan page.Plan, err error) {
 		if p, err = m.InheritedPlan(r.Name, r.ID, r.From, r.To); err == nil && p.To < r.To {
 			err = errBehind
 		}
-		plan.Spans = p.Spans
+		plan.Spans, plan.History = p.Spans, p.Info.History
 		if r.Ends || r.Records {
 			plan.Ends = m.RecordEnds(r.Name, r.ID, r.From, r.To)
 		}
@@ -258,6 +258,7 @@ type planCache map[uint64]*cachedPlan // by incarnation
 type cachedPlan struct {
 	from, to uint64
 	spans    []stream.Span
+	history  *stream.OffsetHistory
 	at       time.Time
 }
 
@@ -273,7 +274,7 @@ func (k planCache) plan(ctx context.Context, p planner, g *replica.Group, r *pag
 		if err != nil {
 			return nil // the query for the range itself will report the error
 		}
-		known.spans = plan.Spans
+		known.spans, known.history = plan.Spans, plan.Info.History
 		if len(plan.Spans) == maxCachedSpans {
 			known.to = plan.To
 		}
@@ -281,6 +282,13 @@ func (k planCache) plan(ctx context.Context, p planner, g *replica.Group, r *pag
 	}
 	if spans := known.slice(r.From, r.To); r.Ahead || len(spans) > 0 && spans[len(spans)-1].To == r.To {
 		return spans
+	}
+	return nil
+}
+
+func (k planCache) history(id uint64) *stream.OffsetHistory {
+	if known := k[id]; known != nil {
+		return known.history
 	}
 	return nil
 }
@@ -322,5 +330,5 @@ func planCold(g *replica.Group, q *forward.Query) (plan stream.Plan, err error) 
 	if n := len(spans); n > 0 && spans[n-1].Hot != nil {
 		spans = spans[:n-1]
 	}
-	return stream.Plan{From: from, Spans: spans}, cmp.Or(failed, err)
+	return stream.Plan{Info: stream.Info{History: plan.Info.History}, From: from, Spans: spans}, cmp.Or(failed, err)
 }

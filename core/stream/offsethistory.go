@@ -24,6 +24,18 @@ func (p *OffsetHistory) incarnation(id, position uint64) uint64 {
 	return id
 }
 
+// LostBefore reports whether a stream with this history has lost some of the bytes before a
+// position that a fork has inherited from it. Other bytes may have taken their place.
+func (p *OffsetHistory) LostBefore(position uint64, fork *OffsetHistory) bool {
+	inherited := fork.incarnation(0, position)
+	for ; p != nil; p = p.Before {
+		if p.Incarnation == inherited {
+			return p.To < position
+		}
+	}
+	return false
+}
+
 // At returns the offset of a position in the stream, or in its fold (see Info.Folded).
 func (i *Info) At(position uint64) Offset {
 	if i.Folded && position < i.Fold.At {

@@ -240,7 +240,7 @@ func (s *source) Plan(ctx context.Context, r page.Range) (page.Plan, error) {
 	if err != nil || plan.To < r.To {
 		return page.Plan{}, errNotYet
 	}
-	return page.Plan{Spans: plan.Spans, Objects: s.reader.objects.Pin(f.group)}, nil
+	return page.Plan{History: plan.Info.History, Spans: plan.Spans, Objects: s.reader.objects.Pin(f.group)}, nil
 }
 
 // checkStored returns an error unless the object store has a range, including its inherited bytes.

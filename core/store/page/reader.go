@@ -85,6 +85,9 @@ func (r *Reader) adapt(last *store.Piece) {
 // fork was deleted, or that an unconfirmed replica of the source lags.
 var ErrSourceGone = errors.New("the source of the fork is gone")
 
+// errSourceLost says that the source's group has lost more in a suspect start than the fork's.
+var errSourceLost = errors.New(`the source of the fork has lost bytes that the fork inherits; trim the fork at its fork offset`)
+
 // IsMissing reports whether err says that a replica lacks a stream, or some of its bytes.
 func IsMissing(err error) bool {
 	return errors.Is(err, stream.ErrNotFound) || errors.Is(err, stream.ErrBeyondTail) || errors.Is(err, stream.ErrTrimmed)
@@ -142,6 +145,11 @@ func (p *piece) read(ctx context.Context, r *Range) error {
 		return err
 	}
 	defer plan.release()
+	if !r.inherited {
+		r.offsets = plan.History
+	} else if plan.History.LostBefore(r.To, r.offsets) {
+		return errSourceLost
+	}
 	for spans := plan.Spans; len(spans) > 0 && err == nil && !p.full; {
 		ctx := ctx
 		if spans[0].Cold != nil {
@@ -213,7 +221,7 @@ func (p *piece) inherited(ctx context.Context, r *Range, s *stream.Span) error {
 	}
 	for from := s.From; from < s.To && !p.full; {
 		part, limit := known.resolve(s.Inherited, from, s.To)
-		part.Again, part.Confirm, part.Records = r.Again, r.Confirm, r.Records
+		part.Again, part.Confirm, part.Records, part.offsets = r.Again, r.Confirm, r.Records, r.offsets
 		if err := p.read(ctx, &part); err != nil {
 			clear(*known)
 			return sourceError(err)
@@ -284,7 +292,8 @@ type Range struct {
 	// Confirm marks a retry after ErrSourceGone: a replica must catch up before it plans.
 	Confirm bool
 
-	inherited bool // the stream is an ancestor of the one that is read
+	inherited bool                  // the stream is an ancestor of the one that is read
+	offsets   *stream.OffsetHistory // of the stream that is read
 }
 
 // Planner locates ranges. Plan may be called concurrently.
@@ -296,6 +305,7 @@ type Planner interface {
 
 // Plan lists the locations of a range.
 type Plan struct {
+	History *stream.OffsetHistory // of the range's stream; nil from a node of release 0.10
 	Spans   []stream.Span
 	Ends    []uint64 // ends of records in memory, ascending, if the range asked for them
 	Objects Objects  // objects that the cold spans name; nil if there are none
