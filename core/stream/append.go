@@ -39,8 +39,8 @@ func (m *Machine) append(c *Command, events []Event) (Result, []Event) {
 	}
 	from, first := s.tail, s.records
 	var stored []byte
+	m.renewIfDue(s)
 	if len(c.Data) > 0 {
-		m.renewIfDue(s)
 		stored = m.store(s, c)
 	}
 	if c.Seq != "" {

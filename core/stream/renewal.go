@@ -62,13 +62,21 @@ func (m *Machine) passFloor() error {
 	return nil
 }
 
-// renewIfDue gives the bytes that are about to be appended to s a new incarnation, if the stream
-// has not grown since an OpRenew.
+// renewIfDue gives the positions after the tail of s a new incarnation, at the stream's first
+// append since an OpRenew. A close counts, so that readers of checkpoints refuse lost offsets too.
 func (m *Machine) renewIfDue(s *state) {
 	if s.currentIncarnation() < m.floor {
 		invariants.Mark("stream: an append renews its stream after a suspect start")
 		s.renew(s.tail, m.floor+s.id%(renewalSpan*MaxGroups)-s.id%MaxGroups+uint64(m.Group()))
 	}
+}
+
+// Reach returns the highest incarnation that a stream of the cut can get before the next OpRenew.
+func (c *Cut) Reach() uint64 {
+	if c.snapshot.floor == 0 {
+		return c.Newest()
+	}
+	return max(c.Newest(), c.snapshot.floor+renewalSpan*MaxGroups)
 }
 
 // CheckNotLost returns ErrForeignOffset for an offset beyond the tail of a stream that has not

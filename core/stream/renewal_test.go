@@ -114,8 +114,12 @@ func TestARenewalChangesOnlyStreamsThatGrow(t *testing.T) {
 	if !rising || again.Incarnation != a.Incarnation || a.Incarnation%MaxGroups != 7 || m.Group() != 7 {
 		t.Errorf("after %d, the offsets are %s, %s, %s and %s", newest, a, b, again, created)
 	}
-	if closed := mustApply(t, m, &Command{Op: OpAppend, Name: "v1/idle", Now: 1000, Close: true}); closed.Next != idle || closed.Info.History != nil {
-		t.Errorf("a close has changed the offset %s to %s, or added the history %v", idle, closed.Next, closed.Info.History)
+	if info, _ := m.Stat("v1/idle", 1000); info.History != nil {
+		t.Errorf("an idle stream has the history %v", info.History)
+	}
+	closed := mustApply(t, m, &Command{Op: OpAppend, Name: "v1/idle", Now: 1000, Close: true})
+	if lost := (Offset{Position: 9, Incarnation: idle.Incarnation}); closed.Next != idle || closed.Info.Check(lost) == nil {
+		t.Errorf("a close has changed the offset %s to %s, or leaves %s valid", idle, closed.Next, lost)
 	}
 }
 

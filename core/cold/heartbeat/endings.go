@@ -32,10 +32,11 @@ type Endings struct {
 	// checkpoint is written. That checkpoint may still be in progress, whereas e.root describes one
 	// that is already in the object store.
 	beforeCut int // number of leading elements of e.list that ended before the cut
-	// newest is the highest incarnation in the cut; newer streams are not tracked, so 0 disables
+	// newest is the cut's stream.Cut.Reach; newer streams are not tracked, so 0 disables
 	// tracking.
 	newest uint64
-	// known is e.newest, or 0 if the cut has pending forks, which become visible only later.
+	// known is the highest incarnation in the cut, or 0 if the cut has pending forks, which become
+	// visible only later.
 	known              uint64
 	incompleteSinceCut bool // e.list lacks some streams that ended since the cut
 }
@@ -108,7 +109,7 @@ func (e *Endings) BeginCut() {
 func (e *Endings) EndCut(cut *stream.Cut) {
 	e.mu.Lock()
 	defer e.mu.Unlock()
-	e.newest, e.known = cut.Newest(), cut.Newest()
+	e.newest, e.known = cut.Reach(), cut.Newest()
 	if cut.Pending {
 		e.known = 0
 	}

@@ -46,14 +46,15 @@ func TestAForkThatACutMissed(t *testing.T) {
 	}
 }
 
-// A restore would delete a stream that the heartbeat lists as replaced.
+// A restore would delete a stream that the heartbeat lists as replaced. This one has expired by a
+// wrong clock, and come back.
 func TestARenewedStreamIsNotItsOwnSuccessor(t *testing.T) {
 	m, e := stream.NewMachine(0), new(Endings)
 	created, _ := m.Apply(&stream.Command{Op: stream.OpCreate, Name: "v1/a", Now: 1, Expiry: stream.Forever()}, nil)
 	e.BeginCut()
 	e.EndCut(m.Cut(stream.Base{}))
 	e.Published(1, 5)
-	e.Applied([]stream.Event{{Name: "v1/a", ID: created.Info.ID, Gone: true}}, 1) // by a wrong clock
+	e.Applied([]stream.Event{{Name: "v1/a", ID: created.Info.ID, Gone: true}}, 1)
 	write := &stream.Command{Op: stream.OpAppend, Name: "v1/a", Now: 1, ContentType: stream.DefaultContentType, Data: []byte("a")}
 	for _, c := range append(m.RenewalCommands(0), write) {
 		if r, _ := m.Apply(c, nil); r.Err != nil {
