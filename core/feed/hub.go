@@ -148,6 +148,22 @@ func (h *Hub) Newest(name stream.Name) (at stream.Offset, ok bool) {
 	return stream.Offset{Position: t.last.end, Incarnation: t.last.id}, t.last != last{}
 }
 
+// forget drops the events of a stream whose leader has refused their newest offset. After a loss of
+// data, they would count as newer than the stream's next events.
+func (h *Hub) forget(name stream.Name, refused stream.Offset) {
+	t := h.lookup(name)
+	if t == nil {
+		return
+	}
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	if t.last.id == refused.Incarnation && t.last.end == refused.Position {
+		t.last = last{}
+		t.drop(len(t.window))
+		t.invalidate()
+	}
+}
+
 // IsWatched reports whether a stream has a watch, or lingers.
 func (h *Hub) IsWatched(name stream.Name) bool { return h.topics.Load() > 0 && h.lookup(name) != nil }
 

@@ -145,6 +145,9 @@ func (r *rereader) read(ctx context.Context, leaders store.Reader, name stream.N
 		}
 	}
 	page, err := leaders.Read(ctx, name, store.ReadRequest{From: newest, Now: !heard, Max: maxReadData, Live: true})
+	if errors.Is(err, stream.ErrForeignOffset) {
+		r.hub.forget(name, newest)
+	}
 	if errors.Is(err, stream.ErrForeignOffset) || errors.Is(err, stream.ErrBeyondTail) || errors.Is(err, stream.ErrTrimmed) {
 		page, err = leaders.Read(ctx, name, store.ReadRequest{Now: true, Max: 1, Live: true})
 	}
