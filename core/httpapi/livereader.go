@@ -185,7 +185,8 @@ func (r *liveReader) read(ctx context.Context) (*store.Page, error) {
 	if page.Info.ID != r.enc.info.ID {
 		return page, stream.ErrNotFound
 	}
-	if current := page.Info.CurrentIncarnation(); current > r.incarnation { // an append has renewed it
+	// The first append after a suspect start begins a new incarnation.
+	if current := page.Info.CurrentIncarnation(); current > r.incarnation {
 		r.incarnation, r.enc.info.History = current, page.Info.History
 	}
 	r.mem, err = r.h.load(ctx, r.grant.Client, page, &r.enc, r.zip != nil)

@@ -63,6 +63,9 @@ func (h *snapshotHandler) publish(w http.ResponseWriter, r *http.Request, t targ
 	if err != nil {
 		return err
 	}
+	if at > info.Tail { // other bytes than the client has seen may reach it during the upload
+		return stream.ErrSnapshotAhead
+	}
 	b := h.bodies.newBody(t.client)
 	if err := b.read(r, h.bodies.maxBody); err != nil {
 		b.release(true)
