@@ -24,7 +24,8 @@ func (OS) Identify(name string) (string, error) {
 //
 // Each start of a container binds its volumes anew, and gives them other mount IDs. So Mount
 // prefers the directory that ext4 and XFS create in sysfs for a device, whose inode is new only if
-// the device was really unmounted.
+// the device was really unmounted. Others, such as ZFS, Btrfs and NFS, can go back to a snapshot
+// while they are mounted, so their mount proves nothing.
 func (OS) Mount(dir string) (string, error) {
 	s, err := statx(dir, unix.STATX_MNT_ID_UNIQUE)
 	if err != nil {
@@ -43,7 +44,9 @@ func (OS) Mount(dir string) (string, error) {
 			}
 		}
 	}
-	if s.Mask&unix.STATX_MNT_ID_UNIQUE == 0 { // before Linux 6.8
+	var system unix.Statfs_t
+	known := unix.Statfs(dir, &system) == nil && (system.Type == unix.TMPFS_MAGIC || system.Type == unix.OVERLAYFS_SUPER_MAGIC)
+	if !known || s.Mask&unix.STATX_MNT_ID_UNIQUE == 0 { // the ID needs Linux 6.8
 		return "", nil
 	}
 	return fmt.Sprintf("%s mount %d", boot, s.Mnt_id), nil
