@@ -58,8 +58,8 @@ func serveNode(links *transport.Transport, n *node.Node, edgeKeys []string, list
 	serveMetadata(links, func(ctx context.Context, key string, version uint64) ([]byte, uint64, error) {
 		return n.ClusterMetadata(key).NextHere(ctx, version)
 	}, edgeKeys)
-	suspect.Call.Handle(links, func(_ context.Context, _ string, group uint32) (bool, error) {
-		return n.Host().IsSuspect(group), nil
+	suspect.Call.Handle(links, func(_ context.Context, leader string, e suspect.Election) (suspect.Answer, error) {
+		return n.Host().Suspects().Answer(leader, e), nil
 	})
 	countCall.Handle(links, func(_ context.Context, _ string, totals map[string]namespace.Used) (namespace.Count, error) {
 		return n.BucketPolicy().Count(totals), nil

@@ -35,7 +35,7 @@ func Claim(o datadir.Options) (*datadir.Directory, error) {
 	if err = removeUnfinished(o.FS, o.Dir); err == nil { // the newest snapshots are durable then
 		err = removeUnusedTables(o.FS, o.Dir)
 	}
-	err = errors.Join(err, journal.Trim(o.FS, datadir.JournalPath(o.Dir)))
+	err = errors.Join(err, journal.Trim(o.FS, datadir.JournalPath(o.Dir), suspectCut(d)))
 	if err != nil && o.Logger != nil {
 		o.Logger.Warn("the disk is nearly full, and not all unused files can be freed", "error", err)
 	}

@@ -124,7 +124,7 @@ func (c *trio) options(p *peer) Options {
 	}
 	o.Cluster = &Cluster{
 		Transport: func(id uint32) raftgroup.Transport { return c.net.Transport(p.id, id) },
-		Calls:     c.calls.From(p.id),
+		Calls:     polled{c.calls.From(p.id), c, p.id},
 		Peers: func() []string {
 			return slices.DeleteFunc(c.ids(), func(id string) bool { return id == p.id })
 		},

@@ -54,7 +54,7 @@ type journals struct {
 }
 
 // open reads the journal.
-func (j *journals) open(o *Options, memory ceiling, phase float64, suspect func(why string) error) (err error) {
+func (j *journals) open(o *Options, memory ceiling, phase float64, beforeCut func() error) (err error) {
 	j.limit, j.segment = o.JournalBytes, o.SegmentBytes
 	j.maxEntries = o.Budgets.Logs / raftlog.EntryMemory
 	j.maxStalled.Store(j.limit)
@@ -78,7 +78,7 @@ func (j *journals) open(o *Options, memory ceiling, phase float64, suspect func(
 		Fits:         func(segment, records int64) error { return memory.fits(segment + records*raftlog.EntryMemory) },
 		OnFatal:      o.OnFatal,
 		OnSync:       o.OnSync,
-		BeforeCut:    func() error { return suspect("the end of the journal is torn or damaged") },
+		BeforeCut:    beforeCut,
 		OnSegment: func() {
 			j.compact()
 			j.changed()

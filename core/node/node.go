@@ -157,7 +157,7 @@ func (n *Node) open(ctx context.Context) error {
 		return err
 	}
 	if n.Durable() {
-		if err := n.journal.open(&n.options, n.ceiling(), n.phase(), n.directory.Suspect); err != nil {
+		if err := n.journal.open(&n.options, n.ceiling(), n.phase(), suspectCut(n.directory)); err != nil {
 			return err
 		}
 		if err := n.beginRun(); err != nil {

@@ -6,7 +6,9 @@ import (
 
 	"ursula/core/base/backoff"
 	"ursula/core/base/feature"
+	"ursula/core/node/datadir"
 	"ursula/core/node/suspect"
+	"ursula/core/replication/raftgroup"
 )
 
 // beginRun records in the directory that the node runs. Call it after the journal is read, and
@@ -16,6 +18,11 @@ func (n *Node) beginRun() error {
 		n.options.Logger.Warn("this start may have lost acknowledged data; unless other members have it, offsets in it get 410", "why", why)
 	}
 	return n.directory.BeginRun()
+}
+
+// suspectCut returns journal.Options.BeforeCut for a directory.
+func suspectCut(d *datadir.Directory) func() error {
+	return func() error { return d.Suspect("the end of the journal is torn or damaged") }
 }
 
 // refreshEvery is how old a copy of a running node's directory can be, and still pass for the
@@ -33,22 +40,23 @@ func (n *Node) refreshRun(ctx context.Context) {
 }
 
 // mayHaveLost is raftgroup.Options.MayHaveLost.
-func (h *Host) mayHaveLost(ctx context.Context, group uint32, voters []string) (bool, error) {
-	if h.groups.FeatureVersion() < feature.Renewal {
+func (h *Host) mayHaveLost(ctx context.Context, e *raftgroup.Engine, term uint64) (bool, error) {
+	// The cluster's version is not known before the member list.
+	if max(h.groups.FeatureVersion(), e.Replica().FeatureVersion()) < feature.Renewal {
 		return false, nil
 	}
-	lost, err := suspect.Poll(ctx, voters, func(ctx context.Context, voter string) (bool, error) {
+	election := suspect.Election{Group: e.Group(), Term: term}
+	lost, err := suspect.Poll(ctx, e.Voters(), func(ctx context.Context, voter string) (suspect.Answer, error) {
 		if h.o.Cluster == nil || voter == h.id.NodeID {
-			return h.suspects.IsSuspect(group), nil
+			return h.suspects.Answer(h.id.NodeID, election), nil
 		}
-		return suspect.Call.Ask(ctx, h.o.Cluster.Calls, voter, group)
+		return suspect.Call.Ask(ctx, h.o.Cluster.Calls, voter, election)
 	})
 	if lost && h.o.Cluster != nil {
-		h.o.Logger.Info("a majority of the group's voters may have had a suspect start; new appends get new incarnations", "group", group)
+		h.o.Logger.Info("a majority of the group's voters may have had a suspect start; new appends get new incarnations", "group", e.Group())
 	}
 	return lost, err
 }
 
-// IsSuspect reports whether the replica of a group may lack entries that it has acknowledged. It
-// answers suspect.Call.
-func (h *Host) IsSuspect(group uint32) bool { return h.suspects.IsSuspect(group) }
+// Suspects returns the part that answers suspect.Call.
+func (h *Host) Suspects() *suspect.Tracker { return h.suspects }

@@ -22,7 +22,7 @@ const runFile = "run.json"
 // the one that holds it, even after it was copied back over the original.
 type run struct {
 	File      string `json:"file"`      // vfs.FS.Identify of runFile
-	Directory string `json:"directory"` // the same of the directory, which a copy by hard links lacks
+	Directory string `json:"directory"` // differs in a copy by hard links
 	Mount     string `json:"mount"`     // vfs.FS.Mount
 	Stopped   bool   `json:"stopped"`
 	// Segments lists the journal after a stop.

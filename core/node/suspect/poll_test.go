@@ -10,7 +10,8 @@ import (
 )
 
 func TestPoll(t *testing.T) {
-	// A voter is suspect (s), not suspect (n), not suspect and a second late (l), or down (d).
+	// A voter is suspect (s), a witness (n), a witness that is a second late (l), has not voted
+	// (a), or is down (d).
 	for _, c := range []struct {
 		voters string
 		lost   bool
@@ -26,6 +27,10 @@ func TestPoll(t *testing.T) {
 		{"snd", true, nil, pollTimeout},
 		{"ssn", true, nil, 0},
 		{"ssd", true, nil, 0},
+		{"sna", true, nil, 0},
+		{"nna", false, nil, 0},
+		{"naa", false, nil, 0},
+		{"nad", false, nil, suspectTimeout},
 		{"ndd", false, ErrNoMajority, pollTimeout},
 		{"sdd", false, ErrNoMajority, pollTimeout},
 		{"ssnnn", false, nil, 0},
@@ -33,11 +38,11 @@ func TestPoll(t *testing.T) {
 	} {
 		synctest.Test(t, func(t *testing.T) {
 			began := time.Now()
-			lost, err := Poll(t.Context(), strings.Split(c.voters, ""), func(_ context.Context, voter string) (bool, error) {
+			lost, err := Poll(t.Context(), strings.Split(c.voters, ""), func(_ context.Context, voter string) (Answer, error) {
 				if voter == "d" || voter == "l" && time.Since(began) < time.Second {
-					return false, errors.New("no answer")
+					return Answer{}, errors.New("no answer")
 				}
-				return voter == "s", nil
+				return Answer{Suspect: voter == "s", Voted: voter != "a"}, nil
 			})
 			if took := time.Since(began); lost != c.lost || err != c.err || took != c.takes {
 				t.Errorf("%s: %t, %v after %v, want %t, %v after %v", c.voters, lost, err, took, c.lost, c.err, c.takes)

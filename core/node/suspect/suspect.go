@@ -1,8 +1,9 @@
 // Package suspect decides which groups may have lost acknowledged entries.
 //
 // After a suspect start (see datadir.Directory.Suspicion), each replica of the node is suspect
-// until it has caught up with a leader. A new leader asks the voters of its group whether they are.
-// If a majority may be, it renews the group (see stream.Machine.RenewalCommands) before it serves.
+// until it has caught up with a leader. A new leader polls the voters of its group. If their
+// answers do not rule out a loss, it renews the group (see stream.Machine.RenewalCommands) before
+// it serves.
 //
 // Invariants:
 //   - a replica is cleared only by a leader that serves, and has therefore decided;
@@ -44,6 +45,15 @@ func (t *Tracker) IsSuspect(group uint32) bool {
 	}
 	_, cleared := t.cleared.Load(group)
 	return !cleared
+}
+
+// Answer answers Call for the node that an election has made the leader.
+func (t *Tracker) Answer(leader string, e Election) Answer {
+	a := Answer{Suspect: t.IsSuspect(e.Group), Voted: leader == t.Self}
+	if g := t.Groups.Get(e.Group); !a.Voted && g != nil && g.Raft != nil {
+		a.Voted = g.Raft.VotedFor(leader, e.Term)
+	}
+	return a
 }
 
 const (

@@ -242,7 +242,7 @@ func (e *Engine) nodeOptions() raftnode.Options {
 func (e *Engine) firstEntry(start Start) (entry []byte, err error) {
 	renews := false
 	if e.options.MayHaveLost != nil {
-		if renews, err = e.options.MayHaveLost(e.closing, e.options.Group, e.Voters()); err != nil {
+		if renews, err = e.options.MayHaveLost(e.closing, e, start.Term); err != nil {
 			return nil, err
 		}
 	}

@@ -86,10 +86,10 @@ type Options struct {
 	// earlier entries, and before it serves requests. The function must not modify or keep the
 	// state machine that it is given. Optional.
 	FirstCommand func(*stream.Machine, Start) *stream.Command
-	// MayHaveLost reports whether the voters may all have lost an acknowledged entry. A new leader
-	// then commits stream.Machine.RenewalCommands with FirstCommand. It may block, and is called
-	// again after an error. Optional.
-	MayHaveLost func(ctx context.Context, group uint32, voters []string) (bool, error)
+	// MayHaveLost reports whether the leader that was elected in a term may lack an acknowledged
+	// entry. It then commits stream.Machine.RenewalCommands with FirstCommand. MayHaveLost may
+	// block, and is called again after an error. Optional.
+	MayHaveLost func(ctx context.Context, leader *Engine, term uint64) (bool, error)
 	// Committed is called for each committed log entry with commands. The call comes before the
 	// entry is applied, so that a slow apply does not delay it. It must not block. Optional.
 	Committed func()

@@ -196,3 +196,13 @@ func (s *voteStore) mayRepeat(term uint64) bool {
 	last, err := s.node.tail.end()
 	return err == nil && !(End{request.LastLogTerm, request.LastLogIndex}).Before(End{last.Term, last.Index})
 }
+
+// VotedFor reports whether this replica's latest vote is for a candidate in a term.
+func (n *Node) VotedFor(candidate string, term uint64) bool {
+	voted, err := n.options.Stable.Get([]byte(voteCandidateKey))
+	if err != nil || string(voted) != candidate {
+		return false
+	}
+	in, err := stableUint64(n.options.Stable, voteTermKey)
+	return err == nil && in == term
+}

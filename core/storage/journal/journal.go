@@ -96,13 +96,14 @@ func Open(o Options, replay Replay) (*Journal, error) {
 }
 
 // Trim frees the preallocated space that a crash has left in the segments. Open does that too, so
-// Trim is only for callers that need disk space before Open. It reads the whole journal.
-func Trim(files vfs.FS, dir string) error {
+// Trim is only for callers that need disk space before Open. It reads the whole journal. beforeCut
+// is as in Options.
+func Trim(files vfs.FS, dir string, beforeCut func() error) error {
 	lock, err := files.Lock(filepath.Join(dir, lockName))
 	if err != nil {
 		return fmt.Errorf("journal: %w", err)
 	}
-	j := newJournal(Options{FS: files, Dir: dir}, lock)
+	j := newJournal(Options{FS: files, Dir: dir, BeforeCut: beforeCut}, lock)
 	if err = j.recover(func(Record, Position) ([]Position, error) { return nil, nil }); err == nil {
 		j.reclaim()
 	}
