@@ -26,7 +26,7 @@ func Releases() []Released {
 }
 
 // FeatureVersion is the feature version of this build.
-const FeatureVersion = 9
+const FeatureVersion = 10
 
 // Commit returns the commit of a revision. A revision is the name of a release, such as "0.3", or
 // already a commit.
