@@ -1,6 +1,6 @@
 // Package earlier runs this build on the data that releases have stored. The data comes from
-// archives in testdata, so only the tests of an upgrade and a rollback need a release's program,
-// that of the last one.
+// archives in testdata, so only the tests of an upgrade, a rollback and a suspect start need a
+// release's program, that of the last one.
 //
 // # Single nodes
 //
