@@ -352,7 +352,7 @@ paths:
         "404": { $ref: "#/components/responses/missing" }
         "410":
           description: >-
-            The offset is that of a deleted stream, of data that a restore lost, or inside a replaced fold, or the offset or record is no longer retained.
+            The offset is that of a deleted stream, of lost data, or inside a replaced fold, or the offset or record is no longer retained.
             `-1` gets this only from a trimmed stream that has a snapshot.
           headers:
             Stream-Retained-Offset: { $ref: "#/components/headers/retained" }
