@@ -3,6 +3,7 @@ package earlier
 import (
 	"bytes"
 	"context"
+	"encoding/json"
 	"fmt"
 	"net/http"
 	"os"
@@ -10,7 +11,6 @@ import (
 	"strings"
 	"testing"
 
-	"ursula/core/storage/vfs"
 	"ursula/integration/lib/harness"
 	"ursula/integration/lib/testtier"
 	"ursula/integration/lib/wire"
@@ -35,9 +35,7 @@ func TestSuspectStartsAreToldFromRestarts(t *testing.T) {
 // and the copy get new incarnations. With --delete, the command replaces a copy whose source it
 // takes for another stream.
 func followAcrossAFalseAlarm(t *testing.T, server *harness.Server, release string) {
-	if identity, err := (vfs.OS{}).Identify(server.Dir()); err != nil {
-		t.Fatal(err)
-	} else if identity == "" {
+	if readRun(t, server).File == "" {
 		t.Skip("this file system does not tell a file from its copy")
 	}
 	w := writer{t: t, client: wire.New(server.URL())}
@@ -85,9 +83,7 @@ func followAcrossAFalseAlarm(t *testing.T, server *harness.Server, release strin
 }
 
 func keepIncarnationAcrossAKill(t *testing.T, server *harness.Server) {
-	if mount, err := (vfs.OS{}).Mount(server.Dir()); err != nil {
-		t.Fatal(err)
-	} else if mount == "" {
+	if run := readRun(t, server); run.File == "" || run.Mount == "" {
 		t.Skip("this system does not tell a kill from a power cut")
 	}
 	w := writer{t: t, client: wire.New(server.URL())}
@@ -132,6 +128,21 @@ func loseTheLastFrame(t *testing.T, server *harness.Server) {
 	w.append("damaged", longer)
 	requireGone()
 	w.reads("damaged", kept, http.StatusOK, longer)
+}
+
+// runRecord is a part of run.json. A field is empty if the system cannot tell its value.
+type runRecord struct{ File, Mount string }
+
+func readRun(t *testing.T, server *harness.Server) (run runRecord) {
+	t.Helper()
+	content, err := os.ReadFile(filepath.Join(server.Dir(), "run.json"))
+	if err == nil {
+		err = json.Unmarshal(content, &run)
+	}
+	if err != nil {
+		t.Fatal(err)
+	}
+	return run
 }
 
 // restartIsSuspect starts a stopped server, and reports whether it has warned of a suspect start.
