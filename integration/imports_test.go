@@ -104,7 +104,7 @@ func rules() []rule {
 		{"ursula/cmd/ursula/streamcmd/check", []string{"ursula/..."}, []string{"ursula/core/client", "ursula/core/base/backoff"},
 			"like the client, a check of a server must share no fault with that server"},
 		{"ursula/cmd/ursula/streamcmd/streamappend", []string{"ursula/..."},
-			[]string{"ursula/core/client", "ursula/core/base/...", "ursula/core/stream/..."}, overHTTP},
+			[]string{"ursula/core/client/...", "ursula/core/base/...", "ursula/core/stream/..."}, overHTTP},
 		{"ursula/cmd/ursula/streamcmd/streamcopy", []string{"ursula/..."},
 			[]string{"ursula/core/client", "ursula/core/base/...", "ursula/core/stream/...", "ursula/core/store/namespace"}, overHTTP},
 		{"ursula/edge/...", []string{"ursula/core/storage/journal/...", "ursula/core/storage/raftlog/...", "ursula/core/replication/...", "ursula/core/node/..."}, nil,

@@ -35,6 +35,7 @@ type interceptor func(w http.ResponseWriter, r *http.Request, next http.Handler)
 // testServer is the real protocol handler on a store in memory.
 type testServer struct {
 	t         *testing.T
+	store     *httpapitest.Store
 	root      string
 	streams   int
 	posts     atomic.Int64
@@ -42,7 +43,8 @@ type testServer struct {
 }
 
 func newServer(t *testing.T, maxBody int64) *testServer {
-	store, s := httpapitest.New(), &testServer{t: t}
+	store := httpapitest.New()
+	s := &testServer{t: t, store: store}
 	handler := httpapi.New(httpapi.Options{
 		Access:  access.AllowAll{},
 		Writer:  store,

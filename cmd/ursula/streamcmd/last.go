@@ -9,6 +9,7 @@ import (
 
 	"ursula/cmd/ursula/usage"
 	"ursula/core/client"
+	"ursula/core/client/seek"
 	"ursula/core/stream"
 )
 
@@ -73,15 +74,11 @@ func startNear(ctx context.Context, s *client.Stream, info client.Info, n, windo
 		}
 		return first, true, err
 	}
-	oldest, _ := stream.ParseOffset(string(first))
 	tail, err := stream.ParseOffset(string(info.Next))
-	// The offsets of a fork or a restored stream have several incarnations, and the tail does not
-	// tell where they change.
-	if err != nil || tail.Incarnation != oldest.Incarnation || tail.Position <= oldest.Position+window {
+	if err != nil || tail.Position <= seek.Position(string(first), string(info.Next))+window {
 		return first, true, nil
 	}
-	tail.Position -= window
-	return client.Offset(tail.String()), false, nil
+	return seek.RewindIn(ctx, s, info, info.Next, window), false, nil
 }
 
 // beforeLast returns the number of bytes before the last n lines of text.

@@ -8,6 +8,7 @@ import (
 	"fmt"
 
 	"ursula/core/client"
+	"ursula/core/client/seek"
 	"ursula/core/stream"
 )
 
@@ -44,15 +45,17 @@ func (l lastLine) complete(ctx context.Context, end client.Offset) (client.Offse
 
 // storedBefore returns how many bytes of the line the stream has before end.
 func (l lastLine) storedBefore(ctx context.Context, end stream.Offset) (int, error) {
-	from := end
-	from.Position -= min(end.Position, uint64(len(l.data)))
-	before, err := l.read(ctx, from, end.Position)
+	from, err := rewind(ctx, l.stream, end, len(l.data))
+	if err != nil {
+		return 0, errUnread
+	}
+	before, _, err := l.read(ctx, from, end.Position)
 	trimmed := false
 	if refused, ok := errors.AsType[*client.Error](err); ok && errors.Is(err, client.ErrGone) {
 		first, invalid := stream.ParseOffset(string(refused.Next))
 		if invalid == nil && first.Position < end.Position {
-			from.Position, trimmed = first.Position, true
-			before, err = l.read(ctx, from, end.Position)
+			from, trimmed = first, true
+			before, _, err = l.read(ctx, from, end.Position)
 		}
 	}
 	if err != nil {
@@ -99,8 +102,10 @@ func (l lastLine) mayBeginInside(text []byte) bool {
 // lastAppend returns how many of the size bytes before end belong to the append that ends there.
 // A producer never splits a line, so its last line cannot begin before its last append.
 func (l lastLine) lastAppend(ctx context.Context, end stream.Offset, size int) (int, error) {
-	from := end
-	from.Position -= uint64(size)
+	from, err := rewind(ctx, l.stream, end, size)
+	if err != nil {
+		return 0, err
+	}
 	document, err := l.stream.BootstrapAfter(ctx, client.Offset(from.String()))
 	if err != nil {
 		return 0, err
@@ -127,14 +132,14 @@ func (l lastLine) appendRest(ctx context.Context, at stream.Offset, rest []byte)
 			return "", false, err
 		}
 		if tail.Position > at.Position {
-			found, err := l.read(ctx, at, min(tail.Position, at.Position+uint64(len(rest))))
+			found, after, err := l.read(ctx, at, min(tail.Position, at.Position+uint64(len(rest))))
 			if err != nil {
 				return "", false, err
 			}
 			if !bytes.HasPrefix(rest, found) {
 				return "", false, errOtherLine
 			}
-			at.Position, rest = at.Position+uint64(len(found)), rest[len(found):]
+			at, rest = after, rest[len(found):]
 			continue
 		}
 		if tail != at {
@@ -157,21 +162,30 @@ func (l lastLine) appendRest(ctx context.Context, at stream.Offset, rest []byte)
 	return client.Offset(at.String()), false, nil
 }
 
-// read returns the bytes from an offset up to a position.
-func (l lastLine) read(ctx context.Context, from stream.Offset, to uint64) (data []byte, err error) {
+// read returns the bytes from an offset up to a position, and the offset after them.
+func (l lastLine) read(ctx context.Context, from stream.Offset, to uint64) (data []byte, after stream.Offset, err error) {
 	for from.Position < to {
 		missing := to - from.Position
 		page, err := l.stream.Page(ctx, client.Offset(from.String()), int64(missing))
 		if err != nil {
-			return nil, err
+			return nil, from, err
 		}
 		next, err := stream.ParseOffset(string(page.Next))
 		size := uint64(len(page.Data))
 		if err != nil || size == 0 || next.Position != from.Position+size || page.Snapshot != "" {
-			return nil, fmt.Errorf("the read at %s did not return the bytes at that offset", from)
+			return nil, from, fmt.Errorf("the read at %s did not return the bytes at that offset", from)
 		}
 		data = append(data, page.Data[:min(size, missing)]...) // a page ends between characters
-		from.Position += size
+		from = stream.Offset{Position: min(next.Position, to), Incarnation: next.Incarnation}
 	}
-	return data, nil
+	return data, from, nil
+}
+
+// rewind returns the offset that is size bytes before end, or that of position 0.
+func rewind(ctx context.Context, s *client.Stream, end stream.Offset, size int) (stream.Offset, error) {
+	info, err := s.Head(ctx)
+	if err != nil {
+		return end, err
+	}
+	return stream.ParseOffset(string(seek.RewindIn(ctx, s, info, client.Offset(end.String()), uint64(size))))
 }

@@ -309,16 +309,18 @@ func (s *sender) count(n uint64) string {
 // positions in Ursula's offsets, so known is false for other servers. It is also false if the data
 // cannot be read, for example because it has been trimmed.
 func endsWith(ctx context.Context, s *client.Stream, end client.Offset, data []byte) (same, known bool) {
-	from, err := stream.ParseOffset(string(end))
+	to, err := stream.ParseOffset(string(end))
 	if err == nil {
 		data, err = stored(bytes.Join([][]byte{{'['}, data, {']'}}, nil))
 	}
-	if err != nil || from.Position == 0 {
+	if err != nil || to.Position == 0 {
 		return false, false
 	}
-	size := min(from.Position, uint64(len(data)))
-	from.Position -= size
-	page, err := s.Page(ctx, client.Offset(from.String()), int64(size))
+	from, err := rewind(ctx, s, to, len(data))
+	if err != nil {
+		return false, false
+	}
+	page, err := s.Page(ctx, client.Offset(from.String()), min(int64(to.Position), int64(len(data))))
 	if refused, ok := errors.AsType[*client.Error](err); ok && refused.Code == "invalid-offset" {
 		return false, true // no message starts there
 	}
