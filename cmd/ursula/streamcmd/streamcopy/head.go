@@ -24,7 +24,7 @@ type head struct {
 	ursula      bool   // the server is extended and has Ursula's offsets
 	conditional bool   // ursula is set and Ursula's ETags are present; a proxy may remove them
 	migrated    bool   // the offsets have the form of release 0.1
-	incarnation uint64 // changes when the stream is recreated or restored
+	incarnation uint64 // changes when the stream is recreated, restored or renewed
 
 	// firstAt and snapshotAt are the offsets of the first retained byte, and of the snapshot if
 	// there is one.

@@ -22,6 +22,9 @@ type lineage struct {
 	// replaced is set if the source was recreated or restored, and the destination has not matched
 	// it since.
 	replaced event
+	// intact is set if the source has lost none of the copied data when it was last replaced, as
+	// after a suspect start that was a false alarm.
+	intact bool
 	// rebuilt is set if the destination was recreated by a server that cannot have known its
 	// predecessor.
 	rebuilt     bool
@@ -145,18 +148,8 @@ func (l *lineage) checkHistory(ctx context.Context, source, target head) error {
 		}
 	}
 	if o.incarnation != source.incarnation && o.incarnation != 0 {
-		shared, err := lastShared(ctx, source, o.incarnation)
-		switch {
-		case err != nil:
+		if err := l.checkIncarnation(ctx, source, target); err != nil {
 			return err
-		case shared.Incarnation != o.incarnation && !shared.Legacy():
-			l.rebuilt = l.rebuilt || source.conditional && source.incarnation < o.incarnation && o.incarnation < stream.MigratedFloor
-			l.noteReplaced(recreated)
-		case source.conditional:
-			l.noteReplaced(restored)
-		}
-		if l.replaced != recreated && int64(shared.Position) < o.fold {
-			return outdated.errorf("the destination begins with a fold of messages that the source may no longer have")
 		}
 	}
 	if l.hasEarlierIdentity(source, target) {
@@ -170,6 +163,47 @@ func (l *lineage) checkHistory(ctx context.Context, source, target head) error {
 		return unexplained.errorf("the destination has the identity of another stream, such as an earlier source of this name")
 	}
 	return nil
+}
+
+// checkIncarnation finds out why the source has another incarnation than the copied one.
+func (l *lineage) checkIncarnation(ctx context.Context, source, target head) (err error) {
+	o := l.origin
+	if l.intact, err = l.sourceHasEnd(ctx, source, target); err != nil {
+		return err
+	}
+	if l.intact {
+		l.noteReplaced(restored) // it may still have lost a snapshot or its closure
+		return nil
+	}
+	shared, err := lastShared(ctx, source, o.incarnation)
+	switch {
+	case err != nil:
+		return err
+	case shared.Incarnation != o.incarnation && !shared.Legacy():
+		l.rebuilt = l.rebuilt || source.conditional && source.incarnation < o.incarnation && o.incarnation < stream.MigratedFloor
+		l.noteReplaced(recreated)
+	case source.conditional:
+		l.noteReplaced(restored)
+	}
+	if l.replaced != recreated && int64(shared.Position) < o.fold {
+		return outdated.errorf("the destination begins with a fold of messages that the source may no longer have")
+	}
+	return nil
+}
+
+// sourceHasEnd reports whether the source is known to have the offset at which the destination
+// ends. Unlike lastShared, that also works if the offset is trimmed.
+func (l *lineage) sourceHasEnd(ctx context.Context, source, target head) (bool, error) {
+	o := l.origin
+	end := o.end + o.shift
+	if !source.conditional || !sameIdentity(source, target) || o.partial || o.end != target.tail || end <= 0 {
+		return false, nil
+	}
+	_, err := source.of.Page(ctx, client.Offset(stream.Offset{Position: uint64(end), Incarnation: o.incarnation}.String()), 1)
+	if isTemporary(err) {
+		return false, err
+	}
+	return err == nil || hasCode(err, "offset-not-retained"), nil
 }
 
 // lastShared returns the last offset that the source is known to share with an incarnation. It is
@@ -200,7 +234,8 @@ func (l *lineage) noteReplaced(e event) {
 // source retains more: both are compacted, so the rows stay, and the checkpoint shows that the
 // trimmed messages were the source's.
 func (l *lineage) mayPassTrim(source, target head) bool {
-	return source.ursula && source.folded && target.needsFold() && l.origin.end >= target.first && l.replaced == ""
+	continues := l.replaced == "" || l.replaced == restored && l.intact
+	return source.ursula && source.folded && target.needsFold() && l.origin.end >= target.first && continues
 }
 
 // Neither of these holds if a server shows no identity.
