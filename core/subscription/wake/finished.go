@@ -12,8 +12,8 @@ import (
 // subscription replaces its link by a mark: one bit, addressed by the incarnation that the offset
 // of its tail carries.
 //
-// A restore may reopen the stream. Bytes that are appended afterwards carry another incarnation, so
-// the mark covers only the bytes that were acknowledged.
+// A restore or a suspect start may reopen the stream. Bytes that are appended afterwards carry
+// another incarnation, so the mark covers only the bytes that were acknowledged.
 
 // BlockBits is the number of marks in a Block.
 const BlockBits = 1024
@@ -25,8 +25,8 @@ type Mark struct {
 }
 
 // hashedBlock is set in the number of a block that has one mark, of a stream whose offsets do not
-// carry its own incarnation. These are not unique: migrated streams share theirs, and a fork has
-// its source's.
+// carry its own incarnation. These are not unique: migrated streams share theirs, a fork has its
+// source's, and a renewal may give two streams the same.
 const hashedBlock = 1 << 63
 
 // MarkAt returns the mark for a stream's bytes up to a position. The streams that one group creates
@@ -44,7 +44,7 @@ func MarkAt(info stream.Info, position uint64) Mark {
 
 // Marks yields the marks that a stream may have, each with the position up to which it covers the
 // bytes, from the tail backwards. There is more than one only if the stream has grown after a
-// restore.
+// restore or a suspect start.
 func Marks(info stream.Info) iter.Seq2[Mark, uint64] {
 	return func(yield func(Mark, uint64) bool) {
 		if info.Tail == 0 && !info.Closed || !yield(MarkAt(info, info.Tail), info.Tail) {

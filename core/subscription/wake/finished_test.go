@@ -29,6 +29,7 @@ func TestAMarkCoversOnlyTheAcknowledgedBytes(t *testing.T) {
 		"finished after a restore":  {restored(5, 8), restored(5, 8), false, 8},
 		"migrated":                  {migrated, migrated, false, 8},
 		"migrated in another group": {migrated, stream.Info{Name: "v1/b", ID: 1, Tail: 8, History: stream.LegacyHistory()}, true, 0},
+		"renewed alike":             {restored(5, 8), stream.Info{Name: "v1/b", ID: other, Tail: 8, History: restored(0, 8).History}, true, 0},
 		"source of a finished fork": {fork, job, true, 0},
 		"fork of a finished source": {job, stream.Info{Name: fork.Name, ID: other, Base: 8, Tail: 9, History: fork.History}, true, 8},
 	} {
