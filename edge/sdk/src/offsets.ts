@@ -10,7 +10,8 @@ export interface Position {
 }
 
 /**
- * The second half of an offset changes when a stream is created again, and after the point to which it was restored.
+ * The second half of an offset changes when a stream is created again. It also changes within a stream: at a fork
+ * point, after a restore, and with the first append after a start at which the server may have lost data.
  */
 const incarnationOf = (offset: string): string => offset.split("_")[1] ?? "";
 
