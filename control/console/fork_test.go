@@ -19,6 +19,7 @@ import (
 // messages.
 type branches struct {
 	t               *testing.T
+	store           *httpapitest.Store
 	streams, served http.Handler
 }
 
@@ -29,7 +30,7 @@ const (
 
 func newBranches(t *testing.T) *branches {
 	store := httpapitest.New()
-	b := &branches{t: t, streams: httpapi.New(httpapi.Options{
+	b := &branches{t: t, store: store, streams: httpapi.New(httpapi.Options{
 		Access:  access.AllowAll{},
 		Writer:  store,
 		Reader:  store,

@@ -13,6 +13,7 @@ import (
 	h "maragu.dev/gomponents/html"
 
 	"ursula/core/base/shellquote"
+	"ursula/core/client/seek"
 )
 
 // streamInfo describes a stream, mostly from the response to HEAD.
@@ -20,7 +21,7 @@ type streamInfo struct {
 	bucket, name, path, url string
 	title                   string
 	contentType             string
-	tail                    string // offset
+	retained, tail          string // offsets
 	legacy                  bool   // offsets have the position in their second half
 	closed                  bool
 	expires                 string // "" for never
@@ -41,8 +42,7 @@ func (d *streamInfo) position(offset string) int64 {
 	if digits, ok := strings.CutPrefix(offset, legacyPrefix); ok && d.legacy {
 		return integer(digits)
 	}
-	digits, _, _ := strings.Cut(offset, "_")
-	return integer(digits)
+	return int64(seek.Position(offset, d.tail))
 }
 
 // integer parses a decimal number. It returns 0 for malformed text.
@@ -73,6 +73,7 @@ func (c *Console) stream(w http.ResponseWriter, r *http.Request) {
 		path:        path,
 		url:         c.URL(r) + path,
 		contentType: a.header.Get("Content-Type"),
+		retained:    a.header.Get("Stream-Retained-Offset"),
 		tail:        a.header.Get("Stream-Next-Offset"),
 		closed:      a.header.Get("Stream-Closed") == "true",
 		numbered:    strings.Contains(a.header.Get("Stream-Extensions"), "json-record-coordinates"),
@@ -87,7 +88,9 @@ func (c *Console) stream(w http.ResponseWriter, r *http.Request) {
 	}
 	d.fork = c.forkFacts(r, d, a.header)
 	d.title = c.title(r, s.bucket, name)
-	c.render(w, r, http.StatusOK, name, h.Div(h.Class("stream"), d.heading(), d.log(r.URL.Query().Get("from") == "start"), d.appendBox()))
+	fromStart := r.URL.Query().Get("from") == "start"
+	log := d.log(d.first(fromStart, c.probe(r, path)), fromStart)
+	c.render(w, r, http.StatusOK, name, h.Div(h.Class("stream"), d.heading(), log, d.appendBox()))
 }
 
 // renderStreamError is renderError with a page of its own for 404, because a response to HEAD has
@@ -128,10 +131,11 @@ func state(closed bool) string {
 	return "open"
 }
 
-// log returns the element in which the browser shows messages as they arrive.
-func (d *streamInfo) log(fromStart bool) g.Node {
+// log returns the element in which the browser shows messages as they arrive. first is the query of
+// its first read.
+func (d *streamInfo) log(first string, fromStart bool) g.Node {
 	here := streamLink(d.bucket, d.name)
-	return g.El("stream-messages", h.Data("url", dataRoot+d.path), h.Data("first", d.first(fromStart)), h.Data("kind", d.kind()),
+	return g.El("stream-messages", h.Data("url", dataRoot+d.path), h.Data("first", first), h.Data("kind", d.kind()),
 		g.If(fromStart, h.Data("stay", "")),
 		h.Div(h.Class("bar"),
 			h.H2(plain("Messages")),
@@ -152,8 +156,7 @@ const (
 )
 
 // first returns the query of the page's first read, which must not start inside a message.
-func (d *streamInfo) first(fromStart bool) string {
-	_, incarnation, _ := strings.Cut(d.tail, "_")
+func (d *streamInfo) first(fromStart bool, probe seek.Probe) string {
 	newest := int64(newestBytes)
 	if d.kind() == "binary" {
 		newest /= 3
@@ -169,7 +172,15 @@ func (d *streamInfo) first(fromStart bool) string {
 	if d.legacy {
 		return fmt.Sprintf("offset=%s%016d", legacyPrefix, d.size()-newest)
 	}
-	return fmt.Sprintf("offset=%016d_%s", d.size()-newest, incarnation)
+	return "offset=" + seek.Rewind(d.retained, d.tail, uint64(newest), probe)
+}
+
+// probe reads a stream with the credential of r.
+func (c *Console) probe(r *http.Request, path string) seek.Probe {
+	return func(offset string) (string, bool) {
+		a := c.ask(r, http.MethodGet, path, url.Values{"offset": {offset}, "max_bytes": {"1"}})
+		return a.header.Get("Stream-Next-Offset"), a.status == http.StatusGone
+	}
 }
 
 // kind says how the browser decodes messages.

@@ -282,3 +282,26 @@ test("pages of the admin port are accessible, and fit on a telephone", async () 
   }
   expect(found).toEqual([]);
 });
+
+test("a page reads on where a stream's incarnation changes, and reloads for another stream", async () => {
+  const send = async (name, method, body, more) =>
+    expect((await fetch(direct(name), { method, body, headers: { ...headers, "Content-Type": json, ...more } })).ok).toBe(true);
+  const onePage = (text) => JSON.stringify(Array(500).fill(text));
+  await send("trunk", "PUT", onePage("inherited"));
+  await send("branch", "PUT", undefined, { "Stream-Forked-From": new URL(direct("trunk")).pathname });
+  await send("branch", "POST", '"its own"');
+  await page.goto(`${serverUrl}/console/stream?name=client/branch&from=start`);
+  const log = page.getByRole("log");
+  await page.getByRole("button", { name: "Load more" }).click();
+  const reloaded = page.waitForEvent("load");
+  expect(await Promise.race([log.getByText("its own").waitFor(), reloaded.then(() => "reloaded")])).toBeUndefined();
+
+  await page.getByRole("button", { name: "Pause" }).click();
+  await send("branch", "DELETE");
+  await send("branch", "PUT", onePage("another"));
+  await send("branch", "POST", '["more","messages"]');
+  await page.getByRole("button", { name: "Pause" }).click();
+  await reloaded;
+  await log.getByText("another").first().waitFor();
+  expect(await log.getByText("inherited").count()).toBe(0);
+});

@@ -18,7 +18,7 @@ func TestConsole(t *testing.T) {
 	report := vitest.Run(t, ".", []string{"console.test.js"},
 		harness.URLVar+"="+server.URL(), "URSULA_TEST_PROXY_URL="+server.URL(), "URSULA_TEST_CONTROL_URL="+server.URL(),
 		"URSULA_TEST_ADMIN_URL="+server.AdminURL(), "URSULA_TEST_TOKEN="+c.Token, chromiumVar+"="+path)
-	if err := report.Verdict(10); err != nil {
+	if err := report.Verdict(11); err != nil {
 		t.Fatal(err)
 	}
 }

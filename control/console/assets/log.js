@@ -9,6 +9,7 @@ export class Log {
   constructor(list, kind) {
     this.list = list;
     this.kind = kind;
+    this.hasMessages = false;
     this.jump = this.button("New messages ↓", () => this.toEnd());
     this.jump.className = "jump";
     this.jump.hidden = true;
@@ -20,6 +21,7 @@ export class Log {
   // Unless stay is set, a list that is at its end stays there.
   add(texts, { number, time, stay }) {
     if (texts.join("") === "") return;
+    this.hasMessages = true;
     const follows = !stay && this.atEnd();
     this.list.querySelector(".empty, .more")?.remove();
     this.list.append(...texts.map((text, i) => this.row(text, time, number && Number(number) + i)).slice(-most));

@@ -40,7 +40,7 @@ customElements.define("stream-messages", class extends HTMLElement {
       if (response.status === 410 && retained(head) !== from && retained(head)) return this.read(retained(head));
       if (response.status === 429 || response.status >= 500) throw response; // it may answer soon
       if (!response.ok) return this.refused(await response.json());
-      if (this.offset && !sameStream(this.offset, head("Next-Offset"))) return location.reload();
+      if (this.offset && !(await this.continues(head("Next-Offset"), signal))) return location.reload();
       const texts = await decode(this.dataset.kind, response);
       const atEnd = head("Up-To-Date") === "true";
       if (from.startsWith("tail") && !atEnd) return this.read(`tail_records=${texts.length}`); // no more fit into a response
@@ -56,6 +56,16 @@ customElements.define("stream-messages", class extends HTMLElement {
       this.say("The server does not answer");
       this.timer = setTimeout(() => this.read(from), retry);
     }
+  }
+
+  // continues tells whether an offset follows the messages that the page shows. It may be of a later stream of the same name,
+  // because a read by number, or at position 0, fits any stream.
+  async continues(offset, signal) {
+    if (sameIncarnation(this.offset, offset)) return true;
+    if (!this.log.hasMessages) return false;
+    const response = await fetch(`${this.dataset.url}?offset=${this.offset}&max_bytes=1`, { signal, cache: "no-store" });
+    if (response.status === 429 || response.status >= 500) throw response;
+    return response.ok;
   }
 
   // next returns the query for what follows.
@@ -124,13 +134,13 @@ customElements.define("stream-messages", class extends HTMLElement {
   }
 });
 
-// incarnation tells a stream from an earlier one of the same name, whose messages the page may still show.
+// incarnation differs between streams of the same name. It also changes within a stream: at a fork point, and after a possible loss.
 const incarnation = (offset) => offset.split("_")[1];
 
 // legacy says that an offset may be one of a migrated stream, which has its position in the place of the incarnation.
 const legacy = (offset) => offset.startsWith("0000000000000000_") && Number(incarnation(offset)) < 10 * 2 ** 48;
 
-const sameStream = (a, b) => incarnation(a) === incarnation(b) || (legacy(a) && legacy(b));
+const sameIncarnation = (a, b) => incarnation(a) === incarnation(b) || (legacy(a) && legacy(b));
 
 // retained returns the query for the first message that a stream retains, if a refusal tells.
 function retained(head) {
