@@ -135,7 +135,7 @@ func (h *Host) initial() (groups []uint32, err error) {
 		}
 	}
 	for id := range uint32(h.id.Groups) {
-		if _, found := slices.BinarySearch(folders, id); found || !h.inUse() && h.isAssigned(id) {
+		if _, found := slices.BinarySearch(folders, id); found || !h.inUse() && h.isAssigned(id) || h.hasWholeLog(id) {
 			groups = append(groups, id)
 		}
 	}
@@ -152,6 +152,18 @@ func (h *Host) initial() (groups []uint32, err error) {
 		}
 	}
 	return groups, nil
+}
+
+// hasWholeLog reports whether the journal has a group's log from its first entry on. The folder of
+// such a replica may be empty, and some tools do not copy empty folders. If the replica were opened
+// later, it would escape the suspicion of this start.
+func (h *Host) hasWholeLog(id uint32) bool {
+	logs := h.journal.logs
+	if logs == nil || !slices.Contains(logs.Groups(), id) {
+		return false
+	}
+	first, err := logs.Log(id).FirstIndex()
+	return err == nil && first == 1
 }
 
 // inUse reports whether the node is a member whose directory has served before, and so decides
