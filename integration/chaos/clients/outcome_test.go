@@ -65,8 +65,8 @@ func TestAnswersBecomeOutcomes(t *testing.T) {
 		if violation := classify(&o, row.reply, nil); o.Outcome != row.want || violation != "" {
 			t.Errorf("%s answered %d is %q (%s), want %q", o.Kind, row.reply.Status, o.Outcome, violation, row.want)
 		}
-		if o.Outcome == linear.OK && o.Kind != linear.Delete && !o.OnBucket() && o.Tail != 42 {
-			t.Errorf("%s answered %d: tail %d, want 42", o.Kind, row.reply.Status, o.Tail)
+		if o.Outcome == linear.OK && o.Kind != linear.Delete && !o.OnBucket() && (o.Tail != 42 || o.Incarnation != 10) {
+			t.Errorf("%s answered %d: tail %d in incarnation %d, want 42 in 10", o.Kind, row.reply.Status, o.Tail, o.Incarnation)
 		}
 	}
 }

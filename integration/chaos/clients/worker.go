@@ -8,6 +8,7 @@ import (
 	"math/rand/v2"
 	"net/http"
 	"strconv"
+	"strings"
 	"time"
 
 	"ursula/integration/lib/linear"
@@ -161,6 +162,13 @@ func classify(o *linear.Op, reply wire.Reply, err error) (violation string) {
 	o.Closed = reply.Closed()
 	o.Tail, err = wire.Position(reply.Next())
 	if err != nil {
+		return fmt.Sprintf("%v: %v", o, err)
+	}
+	if isPair(o.Stream) && o.Kind != linear.Append {
+		return "" // the offset may be that of either stream
+	}
+	_, digits, _ := strings.Cut(reply.Next(), "_")
+	if o.Incarnation, err = strconv.ParseUint(digits, 10, 64); err != nil {
 		return fmt.Sprintf("%v: %v", o, err)
 	}
 	return ""

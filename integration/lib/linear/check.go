@@ -27,6 +27,9 @@ const (
 	Vanished  Breach = "vanished"
 	Lingered  Breach = "lingered"
 	Diverged  Breach = "diverged"
+	Renamed   Breach = "renamed"
+	Renewed   Breach = "renewed"
+	Reused    Breach = "reused"
 )
 
 // Fault is one violation in a stream or bucket.
@@ -49,7 +52,7 @@ type Verdict struct {
 func Check(h *History, limit time.Duration) Verdict {
 	v := checkBuckets(h, limit)
 	for _, s := range splitByStream(h) {
-		v.Faults = append(v.Faults, s.direct(h.Skew)...)
+		v.Faults = append(v.Faults, s.direct(h)...)
 		switch result, info := s.search(limit); result {
 		case porcupine.Illegal:
 			v.Faults = append(v.Faults, Fault{s.stream, NotLinear, s.describeFailure(info)})
@@ -120,7 +123,7 @@ func earliest(ops []*Op, explained map[*Op]bool) *Op {
 }
 
 // direct runs the checks that need no search.
-func (s *streamHistory) direct(skew time.Duration) []Fault {
+func (s *streamHistory) direct(h *History) []Fault {
 	f := &faults{stream: s.stream}
 	s.checkReads(f)
 	s.checkExcerpts(f)
@@ -131,7 +134,11 @@ func (s *streamHistory) direct(skew time.Duration) []Fault {
 	}
 	if s.single {
 		s.checkTime(f)
-		s.checkExpiry(f, skew)
+		s.checkExpiry(f, h.Skew)
+	}
+	if s.single && s.expiry() == 0 { // a late request may create an expired stream again
+		s.checkOffsets(f)
+		s.checkRenewals(f, h)
 	}
 	return f.list
 }

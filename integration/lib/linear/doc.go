@@ -16,6 +16,8 @@
 //   - a stream with a TTL exists until the TTL has passed since its last use, less
 //     the clock skew (vanished), and is gone after the TTL plus the skew plus
 //     an eighth of the TTL (lingered);
+//   - a position keeps its offset (renamed). New bytes get a higher incarnation after
+//     a start that may have lost data (reused), and never otherwise (renewed);
 //   - at the end all nodes give the same answer (diverged).
 //
 // An operation without a definite response may take effect at any later time up to its Deadline, or

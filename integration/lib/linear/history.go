@@ -41,7 +41,15 @@ type History struct {
 	Ops    []Op
 	Tails  []Tail
 	Finals []Final
+
+	// Only a test that knows which starts were suspect sets the following.
+
+	Trusted []Span          // in these, no node had a suspect start to recover from
+	Losses  []time.Duration // at these moments, every stream may have lost acknowledged data
 }
+
+// Span is a part of a history's time.
+type Span struct{ From, To time.Duration }
 
 // line is one line of a history's file: exactly one field is set.
 type line struct {
@@ -49,10 +57,12 @@ type line struct {
 	Tail  *Tail  `json:",omitempty"`
 	Final *Final `json:",omitempty"`
 
-	Skew time.Duration `json:",omitzero"`
+	Skew    time.Duration  `json:",omitzero"`
+	Trusted *Span          `json:",omitempty"`
+	Loss    *time.Duration `json:",omitempty"`
 }
 
-var errLine = errors.New("a line holds one operation, tail, final or skew")
+var errLine = errors.New("a line holds one operation, tail, final, skew, trusted span or loss")
 
 // Write writes the history as lines of JSON.
 func (h *History) Write(w io.Writer) error {
@@ -62,6 +72,12 @@ func (h *History) Write(w io.Writer) error {
 	var errs []error
 	if h.Skew > 0 {
 		errs = append(errs, encoder.Encode(line{Skew: h.Skew}))
+	}
+	for i := range h.Trusted {
+		errs = append(errs, encoder.Encode(line{Trusted: &h.Trusted[i]}))
+	}
+	for i := range h.Losses {
+		errs = append(errs, encoder.Encode(line{Loss: &h.Losses[i]}))
 	}
 	for i := range h.Ops {
 		errs = append(errs, encoder.Encode(line{Op: &h.Ops[i]}))
@@ -105,6 +121,10 @@ func (h *History) add(l line) error {
 		h.Finals = append(h.Finals, *l.Final)
 	case l == line{Skew: l.Skew} && l.Skew > 0:
 		h.Skew = l.Skew
+	case l == line{Trusted: l.Trusted} && l.Trusted != nil:
+		h.Trusted = append(h.Trusted, *l.Trusted)
+	case l == line{Loss: l.Loss} && l.Loss != nil:
+		h.Losses = append(h.Losses, *l.Loss)
 	default:
 		return errLine
 	}
@@ -185,6 +205,9 @@ type Op struct {
 
 	// Unrenewed says that a Read may not have renewed the TTL: a disk was full.
 	Unrenewed bool `json:",omitzero"`
+
+	// Incarnation is the second number of the offset at Tail, or 0 if that is unknown.
+	Incarnation uint64 `json:",omitzero"`
 
 	Tail    int64   `json:",omitzero"` // bytes in the stream, if the answer said so
 	Closed  bool    `json:",omitzero"`

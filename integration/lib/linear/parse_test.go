@@ -22,6 +22,12 @@ func parse(t *testing.T, text string) *linear.History {
 			h.Tails = append(h.Tails, parseTail(t, fields))
 		case fields[0] == "skew":
 			h.Skew = time.Duration(number(t, fields[1]))
+		case fields[0] == "trusted":
+			var span linear.Span
+			scan(t, fields[1], "%d-%d", &span.From, &span.To)
+			h.Trusted = append(h.Trusted, span)
+		case fields[0] == "loss":
+			h.Losses = append(h.Losses, time.Duration(number(t, fields[1])))
 		case fields[0] == "final":
 			h.Finals = append(h.Finals, parseFinal(t, fields))
 		default:
@@ -49,6 +55,8 @@ func parseOp(t *testing.T, fields []string) linear.Op {
 			scan(t, value, "%d/%d", &o.Producer, &o.Seq)
 		case "tail":
 			o.Tail = number(t, value) * size
+		case "incarnation":
+			o.Incarnation = uint64(number(t, value))
 		case "if":
 			o.Conditional, o.IfTail = true, number(t, value)*size
 		case "ttl":

@@ -21,9 +21,9 @@ const size = 100
 //
 //	FROM-TO cCLIENT KIND OUTCOME [key=value ...]
 //
-// on stream s unless there is an on=NAME, may hold "skew N", how far clocks differ, and after
-// "----" the breaches that the history shows, one a line, or "good". The offsets count appends of
-// 100 bytes.
+// on stream s unless there is an on=NAME, may hold "skew N", how far clocks differ, "trusted
+// FROM-TO" and "loss AT", and after "----" the breaches that the history shows, one a line, or
+// "good". The offsets count appends of 100 bytes.
 func TestScenarios(t *testing.T) {
 	files, err := filepath.Glob("testdata/scenarios/*.txt")
 	if err != nil || len(files) == 0 {
