@@ -43,6 +43,7 @@ type Cluster struct {
 	network  *network
 	clients  *host
 	stores   stores
+	suspects suspicions
 	log      io.Writer // log of all servers
 	schedule io.Writer // output of Logf
 	// episode has an element during an episode of faults, and while Quiet holds.
@@ -76,6 +77,7 @@ func newCluster(p Plan, dir string, order *exact.Schedule, log, schedule io.Writ
 		log:      log,
 		schedule: schedule,
 		stores:   stores{byURL: make(map[string]*dirstore.Store), faults: make(map[*func(StoreRequest) StoreFault]struct{})},
+		suspects: suspicions{sound: make(map[*Server]bool)},
 		episode:  make(chan struct{}, 1),
 		random:   p.Rand("latency"),
 		counts:   make(map[string]int),

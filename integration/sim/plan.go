@@ -109,7 +109,6 @@ func NewSwarmPlan(seed uint64, length time.Duration) Plan {
 	}
 	p.Config.Hot.Bytes *= 4 // a burst of large appends must fit, or the server rightly refuses some
 	if p.Nodes > 1 && r.IntN(4) == 0 {
-		// This selects none while the two versions are equal.
 		if version := feature.Oldest + p.Rand("release").Uint64N(feature.Newest-feature.Oldest+1); version < feature.Newest {
 			p.FeatureVersion = version
 		}

@@ -308,6 +308,7 @@ func scenePlan(nodes int) Plan {
 // failure, so they are for its own goroutine.
 type scene struct {
 	*Cluster
+	lasting   context.Context // ends with the scenario
 	transport http.RoundTripper
 	writers   []*sceneWriter // writers of four streams, from the first write on
 }
@@ -327,7 +328,9 @@ func play(t *testing.T, p Plan, scenario func(*scene)) {
 				panic(v)
 			}
 		}()
-		s := &scene{Cluster: c, transport: c.Client().Transport}
+		lasting, end := context.WithCancel(context.Background())
+		defer end()
+		s := &scene{Cluster: c, lasting: lasting, transport: c.Client().Transport}
 		s.must(c.Start(context.Background()))
 		scenario(s)
 		return nil

@@ -175,7 +175,12 @@ func isInjected(err error) bool {
 
 // useDisk is the seam of the disk. A sync that fails leaves its data to be written later. A server
 // that stops abandons a stalled disk and reports that, so its operations do not wait.
-func (p *process) useDisk(kind access, name string) error {
+func (p *process) useDisk(kind access, name string) (err error) {
+	defer func() {
+		if err != nil {
+			p.diskFailed.Store(true)
+		}
+	}()
 	if err := p.applyDiskFaults(kind, name); err != nil || kind == queries {
 		return err
 	}
