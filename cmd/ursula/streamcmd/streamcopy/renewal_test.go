@@ -2,6 +2,7 @@ package streamcopy
 
 import (
 	"fmt"
+	"net/http"
 	"testing"
 )
 
@@ -26,7 +27,10 @@ func TestACopyContinuesAcrossARenewal(t *testing.T) {
 				from.create("s/a", asJSON, change("insert", 0, 0))
 				r := newRun(from, to, mayDelete, "a")
 				r.passes(t.Context(), 1)
-				created := to.header("s/a", "Stream-Created-At")
+				to.around = func(r *http.Request, serve func() *http.Response) (*http.Response, error) {
+					expect(t, "the copy is deleted", r.Method == http.MethodDelete, false)
+					return serve(), nil
+				}
 				if c.before != nil {
 					c.before(from, to)
 				}
@@ -41,7 +45,6 @@ func TestACopyContinuesAcrossARenewal(t *testing.T) {
 					r = newRun(from, to, mayDelete, "a")
 				}
 				r.finish(t, true)
-				expect(t, "creation of the copy", to.header("s/a", "Stream-Created-At"), created)
 				if c.after != nil {
 					expect(t, "bootstrap", to.bootstrap("s/a"), from.bootstrap("s/a"))
 				} else {
