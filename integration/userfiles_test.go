@@ -16,6 +16,7 @@ func rawReaders() map[string]string {
 		"control/agent/host/objects.go":      "programs",
 		"infra/userfile/userfile.go":         "its callers decode, and may keep the encoding of the file",
 		"core/base/textfile/read.go":         "the reader itself",
+		"core/storage/vfs/identify_linux.go": "the kernel writes the ID of a boot",
 		"infra/aws/remotefile/remotefile.go": "copies are exact, and are decoded where they are used",
 	}
 }
