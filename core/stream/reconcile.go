@@ -65,11 +65,12 @@ func InParallel(groups []*Machine, do func(group int, m *Machine)) {
 //     Machine.Renew.
 //   - Only one of the two groups has been through a restore, and the source was written again after
 //     it.
+//   - The source has lost these bytes in a suspect start, and was written again after it.
 //
 // It also removes the references of all sources, which only Reconcile rebuilds.
 func SeverForks(groups []*Machine, groupOf func(Name) int, unsureFrom map[Name]uint64) {
 	InParallel(groups, func(_ int, m *Machine) { m.forgetReferences() })
-	if len(unsureFrom) == 0 && !onlySomeRestored(groups) {
+	if len(unsureFrom) == 0 && !onlySomeRestored(groups) && !slices.ContainsFunc(groups, (*Machine).wasRenewed) {
 		return
 	}
 
@@ -109,6 +110,11 @@ func (r *reconciliation) mustSever(m *Machine, s *state, unsureFrom map[Name]uin
 	}
 	if from, unsure := unsureFrom[f.Source]; unsure && from < f.At {
 		return true
+	}
+	if other.wasRenewed() {
+		if source := r.source(s); source != nil && source.history.LostBefore(f.At, s.history) {
+			return true
+		}
 	}
 	// Offsets alone prove nothing: a recovery may have given the source new ones for the same
 	// bytes.

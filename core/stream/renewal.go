@@ -47,6 +47,8 @@ func (m *Machine) setFloor(floor uint64) Result {
 	return Result{}
 }
 
+func (m *Machine) wasRenewed() bool { return m.floor != 0 }
+
 // passesFloor reports whether c is the first write since an OpRenew. That does not depend on the
 // command's streams, or on its result.
 func (m *Machine) passesFloor(c *Command) bool {

@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"errors"
 	"math"
+	"slices"
 	"testing"
 )
 
@@ -148,6 +149,24 @@ func TestTenThousandRenewalsLeaveRoomForAHundredRestores(t *testing.T) {
 	r, _ := m.Apply(appendOf("v1/a", "c"), nil)
 	if info, _ := m.Stat("v1/a", 1000); !errors.Is(r.Err, ErrIncarnations) || m.Newest() > MaxIncarnation || info.At(info.Tail) != before {
 		t.Errorf("an append returns %v, the counter is %d, and the stream ends at %s", r.Err, m.Newest(), info.At(info.Tail))
+	}
+}
+
+func TestARecoveryTrimsAForkWhoseSourceHasLostInheritedBytes(t *testing.T) {
+	p := &pair{t: t, groups: []*Machine{NewMachine(0), NewMachine(1)}}
+	p.apply("v1/source-0", *creationOf("", "kept"))
+	p.forkWholly("v1/whole-1", "v1/source-0")
+	earlier := copyOf(t, p.groups[0])
+	p.apply("v1/source-0", *appendOf("", "lost"))
+	p.forkWholly("v1/broken-1", "v1/source-0")
+	p.apply("v1/broken-1", *appendOf("", "own"))
+
+	p.groups[0] = earlier
+	mustApply(t, earlier, append(earlier.RenewalCommands(0), appendOf("v1/source-0", "other bytes"))...)
+	SeverForks(p.groups, placeOf, nil)
+	trimmed := DetachForks(p.groups, placeOf)
+	if lost := Reconcile(p.groups, placeOf, 1000); !slices.Equal(trimmed, []Name{"v1/broken-1"}) || len(lost.Forks) > 0 {
+		t.Errorf("the forks %v are trimmed, and %v are lost", trimmed, lost.Forks)
 	}
 }
 

@@ -86,7 +86,7 @@ func (r *Reader) adapt(last *store.Piece) {
 var ErrSourceGone = errors.New("the source of the fork is gone")
 
 // errSourceLost says that the source's group has lost more in a suspect start than the fork's.
-var errSourceLost = errors.New(`the source of the fork has lost bytes that the fork inherits; trim the fork at its fork offset`)
+var errSourceLost = errors.New("the source of the fork has lost bytes that the fork inherits; ursula ctl recover trims the fork")
 
 // IsMissing reports whether err says that a replica lacks a stream, or some of its bytes.
 func IsMissing(err error) bool {
