@@ -129,7 +129,7 @@ func TestAnAbandonedCheckEndsAndDeletesNothing(t *testing.T) {
 
 func TestADeletionDoesNotCountOnAVerifiedBackupThatIsGone(t *testing.T) {
 	inCluster(t, func(c *cluster) {
-		m, _, _, _ := c.slowReplacement()
+		m, _, store, _ := c.slowReplacement()
 		c.checkpoint(1000, 1001)
 		c.backUp("b2")
 		c.corrupt(keyOf(1000))
@@ -137,6 +137,7 @@ func TestADeletionDoesNotCountOnAVerifiedBackupThatIsGone(t *testing.T) {
 			t.Fatal(err)
 		}
 		time.Sleep(9 * time.Minute)
+		store.delay.Store(0) // b1 is verified by now
 		if err := c.manager().DeleteBackup(c.t.Context(), "b1"); err != nil {
 			t.Fatal(err)
 		}
