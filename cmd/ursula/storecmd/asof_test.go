@@ -98,6 +98,10 @@ func TestAnEarlierTimeOpensNoPrivateBucket(t *testing.T) {
 		}
 	})
 	server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		if r.URL.Query().Has("list-type") { // no store was retired
+			fmt.Fprint(w, "<ListBucketResult><Name>bucket</Name><KeyCount>0</KeyCount><IsTruncated>false</IsTruncated></ListBucketResult>")
+			return
+		}
 		i := slices.IndexFunc(present, func(v s3test.Version) bool { return r.URL.Path == "/bucket/"+v.Key })
 		if i < 0 || r.URL.Query().Has("versionId") {
 			past.ServeHTTP(w, r)
