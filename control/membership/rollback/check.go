@@ -142,6 +142,6 @@ func (c *Check) ask(ctx context.Context, peers []string, ends func() []LogEnd) (
 
 func (c *Check) refusal(peer string, lost error) error {
 	return fmt.Errorf("cluster: node %s knows a later state of this data directory: %w; an older copy must not take part: "+
-		"start with an empty --data, and replace this node: ursula ctl cluster replace %s=HOST:PORT",
+		"keep it for \"ursula ctl recover\" if it has served since it was put back; otherwise start with an empty --data, and replace this node: ursula ctl cluster replace %s=HOST:PORT",
 		peer, lost, shellquote.Word(c.Node))
 }
