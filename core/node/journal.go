@@ -13,6 +13,7 @@ import (
 	"syscall"
 	"time"
 
+	"ursula/core/base/dirty"
 	"ursula/core/base/pacer"
 	"ursula/core/node/datadir"
 	"ursula/core/node/replica"
@@ -35,7 +36,8 @@ type journals struct {
 	watermarks Room
 	pacer      *pacer.Pacer
 
-	changed func() // called after each attempt to create a segment; must not block
+	changed func()        // called after each attempt to create a segment; must not block
+	grown   chan struct{} // signalled after each frame
 
 	limit, segment int64        // Options.JournalBytes and SegmentBytes
 	maxEntries     int64        // total entries in all logs beyond which there is no grace
@@ -54,7 +56,8 @@ type journals struct {
 }
 
 // open reads the journal.
-func (j *journals) open(o *Options, memory ceiling, phase float64, beforeCut func() error) (err error) {
+func (j *journals) open(o *Options, memory ceiling, phase float64, beforeCut func(journal.Tail) error) (err error) {
+	j.grown = make(chan struct{}, 1)
 	j.limit, j.segment = o.JournalBytes, o.SegmentBytes
 	j.maxEntries = o.Budgets.Logs / raftlog.EntryMemory
 	j.maxStalled.Store(j.limit)
@@ -77,8 +80,13 @@ func (j *journals) open(o *Options, memory ceiling, phase float64, beforeCut fun
 		Headroom:     func() int64 { return largestIndex(j.groups) },
 		Fits:         func(segment, records int64) error { return memory.fits(segment + records*raftlog.EntryMemory) },
 		OnFatal:      o.OnFatal,
-		OnSync:       o.OnSync,
 		BeforeCut:    beforeCut,
+		OnSync: func(bytes int, took time.Duration) {
+			dirty.Wake(j.grown)
+			if o.OnSync != nil {
+				o.OnSync(bytes, took)
+			}
+		},
 		OnSegment: func() {
 			j.compact()
 			j.changed()

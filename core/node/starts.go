@@ -9,6 +9,7 @@ import (
 	"ursula/core/node/datadir"
 	"ursula/core/node/suspect"
 	"ursula/core/replication/raftgroup"
+	"ursula/core/storage/journal"
 )
 
 // beginRun records in the directory that the node runs. Call it after the journal is read, and
@@ -21,21 +22,30 @@ func (n *Node) beginRun() error {
 }
 
 // suspectCut returns journal.Options.BeforeCut for a directory.
-func suspectCut(d *datadir.Directory) func() error {
-	return func() error { return d.Suspect("the end of the journal is torn or damaged") }
+func suspectCut(d *datadir.Directory) func(journal.Tail) error {
+	return func(tail journal.Tail) error {
+		if tail.Torn || tail.Offset < d.Reached(tail.Segment) {
+			return d.Suspect("the end of the journal is torn or damaged")
+		}
+		return nil
+	}
 }
 
-// refreshEvery is how old a copy of a running node's directory can be, and still pass for the
-// original after that node was killed.
-const refreshEvery = time.Second
+// refreshPause is the least time between two records of the journal's growth. After a kill, the
+// loss of only the writes of that last moment goes unnoticed.
+const refreshPause = 250 * time.Millisecond
 
 // refreshRun replaces the directory's record of this run while the journal grows.
 func (n *Node) refreshRun(ctx context.Context) {
-	var frames int64
-	for backoff.Sleep(ctx, refreshEvery) == nil {
-		if now := int64(n.journal.logs.Stats().Frames); now != frames && n.directory.RefreshRun() == nil {
-			frames = now
+	for {
+		select {
+		case <-n.journal.grown:
+		case <-ctx.Done():
+			return
 		}
+		// It fails on a full disk. The older record stays true then.
+		_ = n.directory.RefreshRun(n.journal.logs.Ends())
+		_ = backoff.Sleep(ctx, refreshPause)
 	}
 }
 

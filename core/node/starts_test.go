@@ -89,6 +89,31 @@ func TestATornEndIsSuspectOnAFullDiskToo(t *testing.T) {
 	}
 }
 
+func TestZeroedFramesAtTheEndAreSuspect(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		disk := faultfs.New()
+		n := open(t, small(t, disk, RaftWAL))
+		mustCreate(t, n, creation("v1/a", octets))
+		mustAppend(t, n, addition("v1/a", octets, []byte("kept")))
+		settled()
+		name, _ := segmentWith(t, disk, "kept")
+		before, err := vfs.ReadFile(disk, name, 1<<30)
+		lost := mustAppend(t, n, addition("v1/a", octets, []byte("LOST"))).Next
+		synctest.Wait()
+		disk = disk.KillClone()
+		closeNode(t, n)
+		if err := errors.Join(err, vfs.ReplaceFile(disk, name, before)); err != nil {
+			t.Fatal(err)
+		}
+
+		n = open(t, small(t, disk, RaftWAL))
+		defer closeNode(t, n)
+		wantContent(t, n, "v1/a", "kept")
+		mustAppend(t, n, addition("v1/a", octets, []byte("other bytes")))
+		wantLost(t, n, "v1/a", lost)
+	})
+}
+
 // A copy of a running node has each segment from another moment.
 func TestAForkDoesNotInheritWhatReplacesLostBytes(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {

@@ -90,6 +90,8 @@ type Directory struct {
 	suspicion atomic.Pointer[string] // see Suspicion
 	recording iolock.Mutex           // held while runFile is replaced
 	running   bool                   // BeginRun was called; guarded by recording
+	ends      map[uint64]int64       // of the last RefreshRun; guarded by recording
+	lastEnds  map[uint64]int64       // see Reached
 
 	// migrated returns once the directory has today's formats. The first call migrates it.
 	migrated func() error

@@ -27,6 +27,8 @@ type run struct {
 	Stopped   bool   `json:"stopped"`
 	// Segments lists the journal after a stop.
 	Segments []string `json:"segments,omitempty"`
+	// Ends has, until the stop, offsets that the journal's frames have reached, by segment.
+	Ends map[uint64]int64 `json:"ends,omitempty"`
 }
 
 // Suspicion returns why the directory may lack data that an earlier process has acknowledged, or
@@ -69,6 +71,7 @@ func (d *Directory) findSuspicion() (why string, _ error) {
 	case json.Unmarshal(content, &last) != nil:
 		return "the last run ended in a power cut, or before it had recovered from a suspect start", nil
 	}
+	d.lastEnds = last.Ends
 	now, err := d.describe(name, true)
 	switch {
 	case err != nil:
@@ -90,6 +93,9 @@ func (d *Directory) findSuspicion() (why string, _ error) {
 // describe returns the content for the named file.
 func (d *Directory) describe(name string, stopped bool) (r run, err error) {
 	r = run{Mount: d.mount, Stopped: stopped}
+	if !stopped {
+		r.Ends = d.ends
+	}
 	if r.File, err = d.files.Identify(name); err != nil {
 		return r, err
 	}
@@ -103,6 +109,9 @@ func (d *Directory) describe(name string, stopped bool) (r run, err error) {
 	r.Segments = slices.DeleteFunc(names, func(name string) bool { return !strings.HasSuffix(name, ".seg") })
 	return r, err
 }
+
+// Reached returns an offset that the frames of a segment had reached in the last run, or 0.
+func (d *Directory) Reached(segment uint64) int64 { return d.lastEnds[segment] }
 
 // Suspect durably records a reason for suspicion that the caller has found. It works on a full
 // disk.
@@ -134,11 +143,13 @@ func (d *Directory) ClearSuspicion() error {
 	return d.record(false)
 }
 
-// RefreshRun replaces runFile, so that earlier copies of this run are recognized even if the
-// process is killed. It does not sync, because a power cut makes the next start suspect anyway.
-func (d *Directory) RefreshRun() error {
+// RefreshRun replaces runFile, and records where the journal ends. So the next start recognizes an
+// earlier copy of this run, or lost frames, even if the process is killed. RefreshRun does not
+// sync, because a power cut makes that start suspect anyway.
+func (d *Directory) RefreshRun(ends map[uint64]int64) error {
 	d.recording.Lock()
 	defer d.recording.Unlock()
+	d.ends = ends
 	if d.Suspicion() != "" {
 		return nil
 	}

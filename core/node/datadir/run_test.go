@@ -66,7 +66,7 @@ func TestWhichStartsAreSuspect(t *testing.T) {
 		"restart":           {func(m *machine) { m.stop() }, ""},
 		"kill":              {func(m *machine) { m.kill() }, ""},
 		"reboot":            {func(m *machine) { m.stop(); m.cutPower() }, ""},
-		"kill after writes": {func(m *machine) { m.check(m.d.RefreshRun()); m.kill() }, ""},
+		"kill after writes": {func(m *machine) { m.check(m.d.RefreshRun(nil)); m.kill() }, ""},
 		"full disk":         {func(m *machine) { m.disk.SetFree(0); m.stop(); m.start(); m.stop(); m.cutPower() }, ""},
 		"power cut":         {func(m *machine) { m.cutPower() }, "did not stop cleanly"},
 		"power cut on a full disk": {func(m *machine) {
@@ -84,7 +84,7 @@ func TestWhichStartsAreSuspect(t *testing.T) {
 		}, "a copy"},
 		"copy of a node that was killed later": {func(m *machine) {
 			putBack := m.copyRun()
-			m.check(m.d.RefreshRun())
+			m.check(m.d.RefreshRun(nil))
 			m.kill()
 			putBack()
 		}, "a copy"},
@@ -94,7 +94,7 @@ func TestWhichStartsAreSuspect(t *testing.T) {
 		"stop before the recovery": {func(m *machine) {
 			m.cutPower()
 			m.start()
-			m.check(m.d.RefreshRun())
+			m.check(m.d.RefreshRun(nil))
 			m.stop()
 		}, "before it had recovered"},
 		"kill after the recovery": {func(m *machine) {

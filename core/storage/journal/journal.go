@@ -98,7 +98,7 @@ func Open(o Options, replay Replay) (*Journal, error) {
 // Trim frees the preallocated space that a crash has left in the segments. Open does that too, so
 // Trim is only for callers that need disk space before Open. It reads the whole journal. beforeCut
 // is as in Options.
-func Trim(files vfs.FS, dir string, beforeCut func() error) error {
+func Trim(files vfs.FS, dir string, beforeCut func(Tail) error) error {
 	lock, err := files.Lock(filepath.Join(dir, lockName))
 	if err != nil {
 		return fmt.Errorf("journal: %w", err)
@@ -269,9 +269,9 @@ type Options struct {
 	// Fits is called before Open reads a segment into memory, with its size and the number of live
 	// records so far. Its error makes Open fail. Optional.
 	Fits func(segment, records int64) error
-	// BeforeCut is called before Open cuts off a torn tail, which may be damage to acknowledged
-	// records. Its error makes Open fail. Optional.
-	BeforeCut func() error
+	// BeforeCut is called before Open cuts off the tail of a segment without a seal, which may be
+	// damage to acknowledged records. Its error makes Open fail. Optional.
+	BeforeCut func(Tail) error
 	// Pacer is notified of every write, and paces the zeroing of spare segments. Optional.
 	Pacer *pacer.Pacer
 	// Phase, from 0 to 1, is the share by which each shard's first spare is smaller than the later

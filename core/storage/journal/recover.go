@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"io"
 	"path/filepath"
-	"slices"
 	"strings"
 
 	"ursula/core/base/formats"
@@ -52,11 +51,6 @@ func (j *Journal) recover(replay Replay) error {
 			return fmt.Errorf("journal: recover %s: %w", o.name, err)
 		}
 		j.lastNumber = number
-	}
-	if cut := j.options.BeforeCut; cut != nil && slices.ContainsFunc(r.open, func(o *opened) bool { return o.scan.torn }) {
-		if err := cut(); err != nil {
-			return fmt.Errorf("journal: recover: %w", err)
-		}
 	}
 	for _, o := range r.open {
 		if err := j.sealRecovered(o); err != nil {
@@ -213,9 +207,21 @@ func checkContiguous(before, o *opened) error {
 	return nil
 }
 
+// Tail is what follows the last valid frame of a segment without a seal.
+type Tail struct {
+	Segment uint64
+	Offset  int64
+	Torn    bool // it has other bytes than zeros
+}
+
 // sealRecovered seals a segment that a crash left open, or removes it if it has no frames. The seal
 // overwrites a torn tail, and makes the next recovery treat the last frame as acknowledged.
 func (j *Journal) sealRecovered(o *opened) error {
+	if beforeCut := j.options.BeforeCut; beforeCut != nil {
+		if err := beforeCut(Tail{Segment: o.number, Offset: int64(o.scan.end), Torn: o.scan.torn}); err != nil {
+			return err
+		}
+	}
 	if o.scan.frames == 0 {
 		j.registry.drop(o.segment)
 		return j.fs.Remove(o.name)

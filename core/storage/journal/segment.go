@@ -8,6 +8,7 @@ import (
 	"strconv"
 	"strings"
 	"sync"
+	"sync/atomic"
 
 	"ursula/core/base/iolock"
 	"ursula/core/storage/vfs"
@@ -39,6 +40,8 @@ type segment struct {
 	header
 	name   string
 	zeroed bool // its blocks were written in advance, not only allocated
+
+	synced atomic.Int64 // offset after the last frame that this process has synced
 
 	opening iolock.Mutex
 	file    vfs.File

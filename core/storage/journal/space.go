@@ -38,6 +38,20 @@ func (j *Journal) Segments() []SegmentInfo {
 	return infos
 }
 
+// Ends returns, by number, where the synced frames end in each segment that takes more. After a
+// crash, a Tail that begins earlier has lost some.
+func (j *Journal) Ends() map[uint64]int64 {
+	j.registry.mu.Lock()
+	defer j.registry.mu.Unlock()
+	ends := make(map[uint64]int64)
+	for _, s := range j.registry.segments {
+		if end := s.synced.Load(); end > 0 && !s.closed {
+			ends[s.number] = end
+		}
+	}
+	return ends
+}
+
 // Held returns the bytes of all segments on disk, including spares, and the bytes of live records.
 func (j *Journal) Held() (disk, live int64) {
 	j.registry.mu.Lock()

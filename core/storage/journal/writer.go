@@ -242,6 +242,7 @@ func (w *Writer) account(size int64, took time.Duration) {
 		records += len(b.records)
 	}
 	w.offset += int64(len(w.buffer))
+	w.current.synced.Store(w.offset)
 	w.sizes.add(size)
 	w.sequence++
 	j := w.journal

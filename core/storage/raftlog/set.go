@@ -118,6 +118,9 @@ func (s *Set) Groups() []uint32 {
 // Segments lists the journal's segments, oldest first.
 func (s *Set) Segments() []journal.SegmentInfo { return s.journal.Segments() }
 
+// Ends is journal.Journal.Ends.
+func (s *Set) Ends() map[uint64]int64 { return s.journal.Ends() }
+
 // Short reports whether the last attempt to create a segment found the disk full.
 func (s *Set) Short() bool { return s.journal.Short() }
 
