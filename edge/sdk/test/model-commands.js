@@ -4,7 +4,7 @@ import { setImmediate as turn, setTimeout as pause } from "node:timers/promises"
 import { isDeepStrictEqual } from "node:util";
 import { contentOf, textOf, viewOf } from "./model-crdts.js";
 import { Disk, faults, sizeLimit } from "./model-faults.js";
-import { disguise, rollBack, storedSize } from "./model-rollback.js";
+import { disguise, lastMessageBytes, rollBack, storedSize } from "./model-rollback.js";
 import { deviceOfTab, message, World } from "./model-world.js";
 import { json } from "./setup.js";
 
@@ -68,6 +68,16 @@ function edit(world, tab, how) {
   ways[how]();
 }
 
+// If no request has failed and the stream ends at the same offset again, a provider compares this many bytes at most.
+const comparedBytes = { idle: 1 << 10, flush: 16 << 10 };
+
+// Appends an update if a check of this limit cannot reveal the last rollback. Every provider must then notice the rollback.
+async function revealRollback(world, limit) {
+  if (world.rollbackEvidenceBytes <= limit) return;
+  world.rollbackEvidenceBytes = 0;
+  await append(world, message(foreign(world)[0].update));
+}
+
 // Holds the status to its word.
 async function believe(world, tab) {
   await Promise.resolve(); // events of the document
@@ -87,6 +97,7 @@ const agree = (world, tab, ...known) => world.until("a synced tab showed the str
 });
 
 async function flush(world, tab) {
+  await revealRollback(world, comparedBytes.flush);
   await drain();
   const [fault, failures, stop] = [faults[tab.link.fault], tab.link.failures, new AbortController()];
   const edits = [...tab.edits, ...tab.uncommitted.splice(0)];
@@ -125,6 +136,7 @@ async function settle(world, tab) {
   const until = (what, holds) => world.until(`tab ${world.tabs.indexOf(tab)} ${what}`, () => holds(tab.status));
   const replaced = (status) => status.gone === "replaced" && mayBeReplaced(world, tab);
   const undecided = (status) => tab.device.failed && /not created until/.test(status.connectionError); // whether it may create the stream
+  await revealRollback(world, comparedBytes.idle);
   await drain();
   await until("saved its edits", (s) => !saves(world, tab) || (s.localLoaded && s.unsaved === 0));
   if (answer && !writes) {
@@ -290,17 +302,19 @@ const commands = {
     for (const text of messages) await append(world, text);
   }),
   // Other updates take the place of the lost ones, and end at the same offset if they fit. Base64 may have spaces.
-  rollback: (world, count) => loseSilently(world, async () => {
+  rollback: (world, count, unnoticed) => loseSilently(world, async () => {
     const shown = world.shown ?? (await world.stream.head());
     for (const { link, page } of world.open) {
-      link.cut();
+      link[unnoticed ? "end" : "cut"]();
       page.pass(2500);
     }
+    const evidenceBytes = await lastMessageBytes(world.stream);
     for (const lost of await rollBack(world.stream, count, () => world.create(world.identity))) {
       await append(world, message(foreign(world)[0].update).padEnd(storedSize([lost]) - storedSize([""])));
     }
     [world.gate.send, world.shown] = [disguise(await world.stream.head(), shown), shown];
     world.gate.restarts++;
+    world.rollbackEvidenceBytes = unnoticed ? evidenceBytes : 0;
   }),
   // One tab pauses after its nth read of the storage, while the other saves a newer state and an edit that depends on it.
   async overtake(world, nth) {
@@ -328,6 +342,7 @@ const commands = {
 
   async "close the stream"(world) {
     if (world.state !== "open") return;
+    await revealRollback(world, comparedBytes.idle);
     await world.stream.handle().close();
     world.state = "closed";
   },

@@ -1,4 +1,4 @@
-// Emulates a server that cannot tell that it has started on older data: the stream is created again, and tabs see it with its former offsets.
+// Emulates a server that starts on an older copy of its data: the stream is created again, and tabs see it with its former offsets.
 import { json, token } from "./setup.js";
 
 const incarnation = (offset) => offset.slice(offset.indexOf("_"));
@@ -6,6 +6,12 @@ const position = (offset) => Number.parseInt(offset, 10);
 export const storedSize = (messages) => messages.reduce((sum, message) => sum + JSON.stringify(message).length + 2, 0);
 
 const readRetained = async (stream, offset) => (await fetch(`${stream.url}?offset=${offset}`, { headers: { Authorization: `Bearer ${token}` } })).json();
+
+// Returns the stored size of the last message, or 0.
+export async function lastMessageBytes(stream) {
+  const messages = await readRetained(stream, (await stream.head()).retainedOffset);
+  return storedSize(messages.slice(-1));
+}
 
 // Deletes the stream, and has `create` make it again without its last messages, which it returns. What is trimmed stays so.
 export async function rollBack(stream, count, create) {

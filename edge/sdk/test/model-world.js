@@ -84,6 +84,7 @@ export class World {
   promised = new Set(); // edits that must not be lost
   violations = [];
   shown; // after a rollback, a HEAD of the stream that tabs take it for
+  rollbackEvidenceBytes = 0; // how much a provider must read to notice a rollback that no failed request has announced
   #ids = 0;
 
   // `count` records that a case has been reached.

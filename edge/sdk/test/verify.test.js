@@ -59,6 +59,7 @@ async function openBeforeRollback(t, stream, kind = yjs, snapshotEvery = 1) {
   const network = { link: new Link(gate, "none"), failing: ["PUT"], holdsNextHead: false };
   const intercept = async (url, init) => {
     if (init.method === "POST") await network.beforeAppend?.();
+    if (url.includes("live=")) await network.beforeLiveRead?.(init.signal);
     if (init.method === "HEAD" && network.holdsNextHead) {
       network.holdsNextHead = false;
       return once(init.signal, "abort").then(() => init.signal.throwIfAborted());
@@ -77,13 +78,22 @@ async function openBeforeRollback(t, stream, kind = yjs, snapshotEvery = 1) {
     await pause(2100); // providers assume that a rollback takes over 2 s
     network.failing = [];
   });
-  return { doc, network, replaceLastMessage };
+  return { doc, provider, network, replaceLastMessage };
 }
 
 async function readAfterSnapshot(t, stream, kind = yjs) {
   await until(async () => (await stream.head()).snapshotOffset !== undefined);
   return readAnew(t, kind, stream);
 }
+
+test("a snapshot hides no edit that a rollback has put in the place of a large message", async (t) => {
+  const stream = await create(fresh(), json, `[${typed(1, "a")}]`);
+  const { doc, replaceLastMessage } = await openBeforeRollback(t, stream);
+  yjs.type(doc, "w".repeat(2000));
+  await until(async () => (await readAnew(t, yjs, stream)).includes("w"));
+  await replaceLastMessage(typed(2, "n")[0]);
+  assert.match(await readAfterSnapshot(t, stream), /n/);
+});
 
 test("a snapshot's check compares a message of any size that is in doubt", async (t) => {
   const stream = await create(fresh(), json, `[${typed(1, "a")}]`);
@@ -104,6 +114,24 @@ for (const event of ["message", "failed request"]) {
     else network.link.cut();
     await until(() => read(doc).includes("n"));
     await until(async () => (await readAnew(t, yjs, stream)).includes("w"));
+  });
+}
+
+for (const liveRead of ["reconnects late", "hangs"]) {
+  test(`flush notices a rollback of a large message in a stream that has grown, if the live read ${liveRead}`, async (t) => {
+    const stream = await create(fresh(), json, `[${typed(1, ["w".repeat(40_000)])}]`);
+    const { provider, network, replaceLastMessage } = await openBeforeRollback(t, stream, yjs, Infinity);
+    const reconnection = new EventTarget();
+    network.beforeLiveRead = (signal) => {
+      network.beforeLiveRead = undefined;
+      return once(reconnection, "due", { signal });
+    };
+    await replaceLastMessage(typed(2, "n")[0]);
+    await append(stream, typed(3, "o"));
+    if (liveRead === "reconnects late") setTimeout(() => reconnection.dispatchEvent(new Event("due")), 500);
+    await provider.flush();
+    const { messages } = await stream.bootstrap();
+    assert.ok(messages.some((message) => Buffer.from(message, "base64").includes("w".repeat(40_000))));
   });
 }
 
@@ -157,6 +185,46 @@ test("a snapshot's check precedes the append of waiting updates", async (t) => {
   assert.ok(requests.slice(0, requests.indexOf("append")).includes("compare"), requests.join());
 });
 
+test("flush uploads a large edit again that a rollback has replaced", async (t) => {
+  const stream = await create(fresh(), json, `[${typed(1, "a")}]`);
+  const { doc, provider, network, replaceLastMessage } = await openBeforeRollback(t, stream, yjs, Infinity);
+  yjs.type(doc, "w".repeat(2000));
+  await provider.flush();
+  await replaceLastMessage(typed(2, "n")[0]);
+  // The new live read causes a probe, which leaves the large message unchecked.
+  network.holdsNextHead = true;
+  await until(() => !network.holdsNextHead || read(doc).includes("n"));
+  network.holdsNextHead = false;
+  await provider.flush();
+  assert.match(await readAnew(t, yjs, stream), /w/);
+});
+
+test("flush notices a rollback by another snapshot at the offset of the known one", async (t) => {
+  const stream = await create(fresh(), json);
+  const shown = await stream.head();
+  const write = async (clientID, letter) => {
+    const doc = Object.assign(yjs.create(), { clientID });
+    yjs.type(doc, letter.repeat(40_000));
+    const { offset } = await append(stream, base64(yjs.encode(doc)));
+    await stream.publishSnapshot(offset, yjs.encode(doc), { contentType: "application/octet-stream; mirror=1" });
+  };
+  const gate = new Gate();
+  const link = new Link(gate, "none");
+  const { doc, provider } = open(t, stream, { intercept: link.fetch });
+  await until(() => provider.status.synced);
+  await write(1, "w");
+  await until(() => read(doc).includes("w"));
+  await provider.flush(); // the provider learns of the snapshot
+  await gate.alone(async () => {
+    link.end();
+    await rollBack(stream, 1, () => stream.create({ contentType: json, identity: shown.identity }));
+    await write(2, "n");
+    gate.send = disguise(await stream.head(), shown);
+  });
+  await provider.flush();
+  assert.deepEqual([...new Set(await readAnew(t, yjs, stream))].sort(), ["n", "w"]);
+});
+
 // The stream has "a", a snapshot and "www", which a rollback replaces with "n". The provider's next comparison races
 // a trim to that snapshot. Its live read stalls until it downloads the document, so only that check can notice the rollback.
 async function openWithRacingTrim(t, snapshotEvery) {
@@ -207,6 +275,54 @@ test("a snapshot hides no edit after a rollback although a trim races its check"
   const { snapshotOffset } = await stream.head();
   await until(async () => (await stream.head()).snapshotOffset !== snapshotOffset);
   assert.match(await readAnew(t, yjs, stream), /n/);
+});
+
+// Opens a writer that has flushed `text` after 20 kB of "a". Its live read stalls until it downloads the document.
+async function openWithStalledRead(t, text) {
+  const stream = await create(fresh(), json, `[${typed(1, ["a".repeat(20_000)])}]`);
+  const [link, beforeComparison] = [new Link(Object.assign(new Gate(), { send: withoutRenewals }), "none"), []];
+  let stalled = false;
+  const intercept = async (url, init) => {
+    if (url.includes("bootstrap")) stalled = false;
+    if (url.includes("live=")) await until(() => !stalled);
+    if (url.includes("max_bytes")) await beforeComparison.pop()?.();
+    return link.fetch(url, init);
+  };
+  const { doc, provider } = open(t, stream, { intercept });
+  t.after(() => (stalled = false));
+  await until(() => provider.status.synced);
+  const before = yjs.encode(doc);
+  yjs.type(doc, text);
+  await provider.flush();
+  stalled = true;
+  link.end();
+  const shown = await stream.head();
+  const loseLastMessage = () => rollBack(stream, 1, () => stream.create({ contentType: json, identity: shown.identity }));
+  return { stream, provider, gate: link.gate, before, shown, loseLastMessage, during: (work) => beforeComparison.push(work) };
+}
+
+test("flush notices a rollback by a trim inside the last message", async (t) => {
+  const { stream, provider, gate, before, shown, loseLastMessage } = await openWithStalledRead(t, "w".repeat(100));
+  await gate.alone(async () => {
+    const [lost] = await loseLastMessage();
+    const [first, second] = typed(2, "no").map((message) => JSON.parse(message));
+    const { offset } = await append(stream, JSON.stringify(first));
+    await append(stream, JSON.stringify(second.padEnd(storedSize([lost]) - storedSize([first, ""]))));
+    const copy = yjs.create();
+    for (const update of [before, Buffer.from(first, "base64")]) yjs.apply(copy, update);
+    await stream.publishSnapshot(offset, yjs.encode(copy), { contentType: "application/octet-stream; mirror=1" });
+    await stream.trim(offset);
+    gate.send = disguise(await stream.head(), shown);
+  });
+  await provider.flush();
+  assert.deepEqual([...new Set(await readAnew(t, yjs, stream))].sort(), ["a", "n", "o", "w"]);
+});
+
+test("flush notices a restore during its comparison of a message of more than 1 KiB", async (t) => {
+  const { stream, provider, loseLastMessage, during } = await openWithStalledRead(t, "w".repeat(2000));
+  during(loseLastMessage);
+  await provider.flush();
+  assert.match(await readAnew(t, yjs, stream), /w/);
 });
 
 test("a provider reads a stranger's snapshot that a trim reveals during the check of its own", async (t) => {
@@ -265,9 +381,10 @@ async function withoutRenewals(url, init) {
 }
 
 // Opens a document whose live read `renew` ends in the regular way, which puts the last message in doubt.
-async function openRenewable(t, stream) {
+async function openRenewable(t, stream, front = (send) => send) {
   const [link, requests] = [new Link(Object.assign(new Gate(), { send: withoutRenewals }), "none"), []];
-  const opened = open(t, stream, { intercept: (url, init) => (requests.push({ url, method: init.method }), link.fetch(url, init)) });
+  const send = front(link.fetch);
+  const opened = open(t, stream, { intercept: (url, init) => (requests.push({ url, method: init.method }), send(url, init)) });
   await until(() => opened.provider.status.synced);
   async function renew() {
     requests.length = 0;
@@ -291,13 +408,117 @@ test("the first snapshot of an import does not download the import again", async
   assert.deepEqual(urls.filter(isCatchUp), []);
 });
 
-test("neither a reconnect nor flush downloads a last message of more than 1 KiB", async (t) => {
+test("an idle provider does not download a last message of more than 1 KiB at each reconnect", async (t) => {
   const stream = await create(fresh(), json, `[${typed(1, ["w".repeat(2000)])}]`);
-  const { provider, renew, count } = await openRenewable(t, stream);
+  const { renew, count } = await openRenewable(t, stream);
   await renew();
   await pause(200);
+  assert.equal(count(isCatchUp), 0);
+});
+
+test("flush does not download a last message of more than 16 KiB", async (t) => {
+  const stream = await create(fresh(), json, `[${typed(1, ["w".repeat(40_000)])}]`);
+  const { provider, renew, count } = await openRenewable(t, stream);
+  await renew();
   await provider.flush();
   assert.equal(count(isCatchUp), 0);
+});
+
+// Opens a reader of a large message. Its live read then delivers nothing more until `deliver` is called.
+async function openStalled(t) {
+  const stream = await create(fresh(), json, `[${typed(1, ["w".repeat(40_000)])}]`);
+  const [delivery, urls] = [Promise.withResolvers(), []];
+  const network = { send: withoutRenewals, stalled: false, heldChunks: 0 };
+  async function transform(chunk, out) {
+    if (network.stalled) {
+      network.heldChunks++;
+      await delivery.promise;
+    }
+    out.enqueue(chunk);
+  }
+  const intercept = async (url, init) => {
+    if (network.stalled) urls.push(url);
+    const response = await network.send(url, init);
+    if (init.method === "HEAD") await network.afterHead?.();
+    return url.includes("live=") ? new Response(response.body.pipeThrough(new TransformStream({ transform })), response) : response;
+  };
+  t.after(delivery.resolve);
+  const { doc, provider } = open(t, stream, { intercept });
+  await until(() => provider.status.synced);
+  network.stalled = true;
+  const count = (matches) => urls.filter(matches).length;
+  return { doc, provider, stream, network, count, deliver: () => void setTimeout(delivery.resolve, 20) };
+}
+
+const asMirror = { contentType: "application/octet-stream; mirror=1" };
+
+test("flush does not download a large message if the live read catches up after the probe", async (t) => {
+  const { doc, provider, count, stream, network, deliver } = await openStalled(t);
+  await append(stream, typed(2, "n"));
+  await until(() => network.heldChunks > 0);
+  network.afterHead = deliver;
+  await provider.flush();
+  assert.deepEqual([read(doc).includes("n"), count((url) => isCatchUp(url) && /max_bytes=\d{5}/.test(url))], [true, 0]);
+});
+
+test("concurrent flushes share the download of a large message", async (t) => {
+  const { provider, count, stream, network } = await openStalled(t);
+  await append(stream, typed(2, "n"));
+  let probes = 0;
+  network.afterHead = () => (probes++, until(() => probes >= 10));
+  await Promise.all(Array.from({ length: 10 }, () => provider.flush()));
+  assert.equal(count(isCatchUp), 1);
+});
+
+test("flush does not wait for the live read if a large message was trimmed", async (t) => {
+  const { doc, provider, stream, network } = await openStalled(t);
+  const { offset } = await stream.head();
+  await stream.publishSnapshot(offset, yjs.encode(doc), asMirror);
+  await stream.trim(offset);
+  await provider.flush();
+  await append(stream, typed(2, "n"));
+  let probes = 0;
+  network.afterHead = () => probes++;
+  await provider.flush();
+  assert.equal(probes, 1);
+});
+
+test("flush does not download the document because a snapshot is replaced while it waits for the live read", async (t) => {
+  const { doc, provider, count, stream, network, deliver } = await openStalled(t);
+  const [[message], later] = [typed(2, "n"), yjs.create()];
+  for (const update of [yjs.encode(doc), Buffer.from(JSON.parse(message), "base64")]) yjs.apply(later, update);
+  await stream.publishSnapshot((await stream.head()).offset, yjs.encode(doc), asMirror);
+  const { offset } = await append(stream, message);
+  await until(() => network.heldChunks > 0);
+  network.afterHead = async () => {
+    network.afterHead = undefined;
+    await stream.publishSnapshot(offset, yjs.encode(later), asMirror);
+    deliver();
+  };
+  await provider.flush();
+  assert.equal(count(isDownload), 0);
+});
+
+test("flush notices a rollback of a large message although the old response still delivers a message", async (t) => {
+  const { provider, stream, network, deliver } = await openStalled(t);
+  const shown = await stream.head();
+  await append(stream, typed(2, "x"));
+  await until(() => network.heldChunks > 0);
+  // The held response stays open, as if its end were still in transit.
+  const [lost] = await rollBack(stream, 2, () => stream.create({ contentType: json, identity: shown.identity }));
+  await append(stream, JSON.stringify(JSON.parse(typed(3, "n")[0]).padEnd(storedSize([lost]) - storedSize([""]))));
+  await append(stream, typed(4, "opq"));
+  [network.send, network.afterHead] = [disguise(await stream.head(), shown), deliver];
+  await provider.flush();
+  assert.match(await readAnew(t, yjs, stream), /w/);
+});
+
+test("flush does not download the document because a relay refuses to read a large message", async (t) => {
+  const stream = await create(fresh(), json, `[${typed(1, ["w".repeat(2000)])}]`);
+  const { provider, renew, count } = await openRenewable(t, stream, fronts["refuses catch-up reads"]);
+  await renew();
+  await provider.flush();
+  assert.deepEqual([count(isCatchUp), count(isDownload)], [1, 0]);
 });
 
 test("flush does not download the document because a large message in doubt was trimmed", async (t) => {
@@ -316,8 +537,8 @@ test("flush does not download the document because a large message in doubt was 
   assert.equal(count(isDownload), 0);
 });
 
-// Opens a writer with a large snapshot, and a small last message. `during` and `afterHead` interrupt its next check.
-async function openAfterPaste(t) {
+// Opens a writer with a large snapshot, and a last message of this length. `during` and `afterHead` interrupt its next check.
+async function openAfterPaste(t, length = 2000) {
   const [stream, urls] = [await create(fresh(), json), []];
   const [beforeComparison, afterHead] = [[], []];
   const intercept = async (url, init) => {
@@ -334,22 +555,24 @@ async function openAfterPaste(t) {
     await until(async () => (await stream.head()).snapshotOffset !== snapshotOffset);
   };
   await paste();
-  yjs.type(opened.doc, "x");
+  yjs.type(opened.doc, "x".repeat(length));
   await opened.provider.flush();
   urls.length = 0;
   return { ...opened, stream, urls, paste, during: (work) => beforeComparison.push(work), afterHead: (work) => afterHead.push(work) };
 }
 
-test("flush does not download the document because its message is trimmed during the check", async (t) => {
-  const { doc, provider, stream, urls, during } = await openAfterPaste(t);
-  during(async () => {
-    const { offset } = await stream.head();
-    await stream.publishSnapshot(offset, yjs.encode(doc), { contentType: "application/octet-stream; mirror=1" });
-    await stream.trim(offset);
+for (const length of [1, 2000]) {
+  test(`flush does not download the document because its message of ${length} characters is trimmed during the check`, async (t) => {
+    const { doc, provider, stream, urls, during } = await openAfterPaste(t, length);
+    during(async () => {
+      const { offset } = await stream.head();
+      await stream.publishSnapshot(offset, yjs.encode(doc), { contentType: "application/octet-stream; mirror=1" });
+      await stream.trim(offset);
+    });
+    await provider.flush();
+    assert.deepEqual([urls.some(isCatchUp), urls.some(isDownload)], [true, false]);
   });
-  await provider.flush();
-  assert.deepEqual([urls.some(isCatchUp), urls.some(isDownload)], [true, false]);
-});
+}
 
 test("flush does not download the document because the provider publishes a snapshot during the check", async (t) => {
   const { provider, urls, paste, during } = await openAfterPaste(t);

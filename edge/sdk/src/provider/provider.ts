@@ -32,11 +32,22 @@ const destroyed = (): Error => new DOMException("the provider was destroyed", "A
  *   link that keeps breaking must carry the snapshot, and each update, in one piece.
  * - An update may be stored twice, for example when several clients upload what a restore lost. That does not change
  *   the document.
- * - A provider notices lost edits because the server refuses their offsets. The server cannot do that after a rollback
- *   to a block-level snapshot of a cleanly stopped node. For that case, the provider checks at each reconnect that the
- *   last messages it has read are still in the stream. `synced` stays set during the check. The check can miss such a
- *   rollback, mainly if no request has failed. `flush` then resolves without the lost edits, and the provider's next
- *   snapshot can hide other clients' edits.
+ * - A rollback to a disk snapshot of a cleanly stopped server can go unnoticed. To detect one, the provider checks
+ *   at each reconnect that the last messages it has read, up to 256 bytes, are still in the stream. `synced` stays set
+ *   during the check. The check passes wrongly if the stream has the same bytes there again, or if the provider has
+ *   seen another client's new snapshot of 12 KiB or more at that very offset. Messages that a trim has deleted are
+ *   not compared. If reconnects follow each other before their checks end, only the first and the last are checked, and
+ *   after a reload only the first.
+ * - Only a whole message can be compared, and a large one is not downloaded at each reconnect. If no request has failed
+ *   and the stream ends at the same offset again after a rollback, an idle provider compares at most 1 KiB, and `flush`
+ *   at most 16 KiB. The provider then stays `synced` with the old content, until the next message or failed request.
+ * - If the provider's last message exceeds 16 KiB and the stream has a later one, `flush` waits for the live read to
+ *   catch up. After 3 s, or if the live read has reconnected, it downloads the large message to compare it.
+ * - `flush` can miss a rollback that happens after its check. Before the live read has reconnected, it also misses one
+ *   if the last message is no update, or if a relay refuses catch-up reads.
+ * - After an unnoticed rollback, the provider's next snapshot can hide other clients' edits. So can a snapshot that is
+ *   being checked or uploaded during a rollback. Before the live read has reconnected, a snapshot's check misses a
+ *   rollback if the last message exceeds 16 KiB or is no update, or if a relay refuses catch-up reads.
  * - If another client replaces its snapshots faster than this provider can make two requests, as `snapshotEvery: 1`
  *   can, `flush` and each check at a reconnect download the document.
  * - If a relay refuses catch-up reads, each of those checks downloads the document, about once a minute.
@@ -229,7 +240,7 @@ export class Provider<Doc extends object = object> {
     const probe = async (): Promise<void> => {
       probing = true;
       downloadsAtProbe = Math.min(downloadsAtProbe, session.downloadsAfterMiss);
-      probed = await session.probe(true);
+      probed = await session.probe("careful");
       probing = false;
       faults.changed.notify();
     };

@@ -15,7 +15,7 @@ import type { Mirror } from "./mirror.js";
 import type { ProviderOptions } from "./options.js";
 import { Snapshots } from "./snapshots.js";
 import { Uploader } from "./uploader.js";
-import { freshMs, Verifier } from "./verify.js";
+import { type Depth, exceedsCareful, freshMs, Verifier } from "./verify.js";
 
 /**
  * - `loading`: reads the storage, which knows the document's identity.
@@ -43,6 +43,9 @@ const probeAfterMs = 3000;
  */
 const quietMs = 1000;
 
+/** How long a probe waits for the live read to catch up, before it downloads a large message to compare. */
+const deliveryMs = 3000;
+
 /** Ends an attempt that should start again, without a failure. */
 class Reconnect extends Error {}
 
@@ -64,6 +67,7 @@ export class Session {
   #format: Format = jsonFormat;
   #probeTimer: Timer | undefined;
   #verifiedIn: AbortSignal | undefined; // the last attempt whose mirror has matched the stream
+  #catchingUp: Promise<boolean> | undefined; // the call of #catchUpOrCompare that concurrent probes share
   #probedAt = 0;
   #verifyAt = 0; // when a silent stream in doubt is due for a probe
 
@@ -125,21 +129,31 @@ export class Session {
    * Reports whether a new client would get what the mirror has. A live read shows neither a new snapshot nor, while it
    * is silent, that the stream is still there. If the answer is no, the session connects again.
    *
-   * It checks only the oldest anchor, unless `everyAnchor` is set. The first probe of an attempt is thorough.
+   * An `idle` probe checks only the oldest anchor. The first probe of an attempt is thorough. With `mayWait`, a probe
+   * that is behind the stream waits for the live read instead of skipping a large message.
    */
-  async probe(everyAnchor = false): Promise<boolean> {
+  async probe(depth: Depth = "idle", mayWait = depth === "careful"): Promise<boolean> {
     const [attempt, { mirror }] = [this.#attempt, this.ledger];
     this.#probeTimer?.cancel();
     [this.#probeTimer, this.#probedAt, this.#verifyAt] = [undefined, now(), Infinity];
     try {
       const before = mirror?.offset ?? "";
-      const anchors = mirror && (everyAnchor ? mirror.anchors : [mirror.anchor]);
+      const anchors = mirror && (depth === "idle" ? [mirror.anchor] : mirror.anchors);
       const publishedBefore = this.#snapshots.published;
       const head = await this.#stream.head({ signal: attempt.signal });
       checkIdentity(this.ledger, head);
       if (!mirror || !anchors || head.offset < before || head.createdAt !== mirror.createdAt) throw new Reconnect();
-      const depth = this.#verifiedIn === attempt.signal ? "cheap" : "thorough";
-      const latest = await this.#verifier(attempt.signal).checkAnchors(mirror, anchors, head, depth);
+      const first = this.#verifiedIn !== attempt.signal;
+      const behindAfterLargeMessage = head.offset !== before && anchors.some((anchor) => exceedsCareful(anchor, head));
+      if (mayWait && !first && behindAfterLargeMessage) {
+        this.#catchingUp ??= this.#catchUpOrCompare(mirror, head.offset, attempt.signal).finally(() => {
+          this.#catchingUp = undefined;
+        });
+        if (!(await this.#catchingUp)) return false;
+        return await this.probe(depth, false); // the HEAD and the anchors are outdated by now
+      }
+      const verifier = this.#verifier(attempt.signal);
+      const latest = await verifier.checkAnchors(mirror, anchors, head, first ? "thorough" : depth);
       // A snapshot that this provider has replaced since the request would pass for a stranger's.
       const { published } = this.#snapshots;
       const outdated = published !== publishedBefore && (latest.snapshotOffset ?? "") < published;
@@ -208,6 +222,20 @@ export class Session {
       },
       false,
     );
+  }
+
+  /**
+   * Reports whether the stream's `tail` follows what the mirror has read. A live read that gets there within one
+   * response shows that without a download. The absence of a doubt does not, because a HEAD can be answered before the
+   * live read has reconnected.
+   */
+  async #catchUpOrCompare(mirror: Mirror, tail: string, signal: AbortSignal): Promise<boolean> {
+    const deadline = now() + deliveryMs;
+    while (mirror.offset < tail && !mirror.unverified && now() < deadline && !signal.aborted)
+      await this.faults.changed.wait(signal, deadline - now());
+    signal.throwIfAborted();
+    const caughtUp = mirror.offset >= tail && !mirror.unverified;
+    return caughtUp || this.probe("thorough");
   }
 
   #verifier(signal: AbortSignal): Verifier {

@@ -106,6 +106,11 @@ export class Snapshots {
     }
     if (snapshotOffset === undefined || digest === undefined) return true;
     if (mirror.knowsSnapshot(digest, snapshotOffset)) return true;
+    // The server accepts one snapshot at an offset, so a second one there proves a rollback.
+    if (mirror.snapshot.size > 0 && distance(snapshotOffset, mirror.offset) === mirror.snapshot.bytes) {
+      mirror.stale = true;
+      return false;
+    }
     const url = extensionUrl(placeOf(this.stream), "snapshot", snapshotOffset);
     const response = await clientOf(this.stream)
       .connection.once(url, { method: "HEAD", signal, cache: "no-store" })
@@ -233,7 +238,7 @@ export class Snapshots {
   async #stillMatches(target: Target, anchors: Anchor[], began: number): Promise<boolean> {
     if (now() - began <= freshMs) return true;
     const head = await this.#headIfKnown(target);
-    return head !== undefined && this.#matches(target, anchors, head, "cheap");
+    return head !== undefined && this.#matches(target, anchors, head, "careful");
   }
 
   /** Ends an attempt because the stream has lost updates, or another client was first. */
@@ -264,7 +269,7 @@ export class Snapshots {
     const contentType = before.truncatedAt === undefined && !target.incomplete() ? snapshotType(mirror.base) : binary;
 
     // A snapshot hides the updates before its offset that the mirror has not read.
-    if (!(await this.#matches(target, anchors, head, endsInDoubt ? "thorough" : "cheap"))) {
+    if (!(await this.#matches(target, anchors, head, endsInDoubt ? "thorough" : "careful"))) {
       this.#abandon(mirror);
       return;
     }

@@ -1,5 +1,5 @@
-// Checksums of a mirror's last messages. A server that cannot tell that it has started on older data gives old offsets
-// to other messages.
+// Checksums of a mirror's last messages. A server that starts on an older copy of its data gives old offsets to other
+// messages.
 import { encodeText } from "../bytes.js";
 import { varUint } from "../frames.js";
 import { distance, rewind, sameIncarnation } from "../offsets.js";
@@ -52,6 +52,14 @@ export function extend(
     steps.unshift([rewind(to, bytes), 1, checksum([messages[at]])]);
   }
   return [...trail.filter(([start]) => distance(start, to) <= trailBytes), ...steps];
+}
+
+/** Reports whether an offset lies inside a message of a trail that ends at `to`. */
+export function splitsMessage(trail: readonly Step[], to: string, offset: string): boolean {
+  return trail.some(([start, count], at) => {
+    const end = trail[at + 1]?.[0] ?? to;
+    return count === 1 && distance(start, offset) > 0 && distance(offset, end) > 0;
+  });
 }
 
 /** Reports whether these are the messages of the trail. */

@@ -1,5 +1,4 @@
-// Checks that a stream still has what a mirror has read. The server refuses the offsets of lost data, except after a
-// rollback to a block-level snapshot of a cleanly stopped node.
+// Checks that a stream still has what a mirror has read. Offsets alone do not show that.
 import { concat } from "../bytes.js";
 import { hasStatus, isErrorPage } from "../errors.js";
 import { type Batch, readBatch } from "../live.js";
@@ -12,7 +11,7 @@ import { download } from "./handshake.js";
 import type { Ledger } from "./ledger.js";
 import type { Anchor, Mirror } from "./mirror.js";
 import { Ranges } from "./ranges.js";
-import { extend, matches, type Step } from "./trail.js";
+import { extend, matches, splitsMessage, type Step } from "./trail.js";
 
 /** For how long after its start a download or a check vouches for the next request. A rollback takes longer. */
 export const freshMs = 2000;
@@ -20,12 +19,14 @@ export const freshMs = 2000;
 /**
  * How much a check reads to compare the last messages. Only a whole message can be compared.
  *
- * - `cheap`: up to `cheapBytes`, so that a client does not download a large message again and again.
+ * - `idle`: up to `cheapBytes`, so that an idle client does not download a large message at each reconnect.
+ * - `careful`: up to `carefulBytes`, which does not hold up `flush` or `destroy` on a slow link.
  * - `thorough`: any size.
  */
-export type Depth = "cheap" | "thorough";
+export type Depth = "idle" | "careful" | "thorough";
 
 const cheapBytes = 1 << 10;
+const carefulBytes = 16 << 10;
 
 /** The messages before an anchor that a check can compare. */
 interface Comparison {
@@ -35,8 +36,8 @@ interface Comparison {
   trail: readonly Step[];
   /** The mirror knew a snapshot at the anchor. */
   afterSnapshot: boolean;
-  /** The messages are worth reading. */
-  due: boolean;
+  /** Only a `required` comparison can lead to a download of the document if the messages cannot be read. */
+  need: "required" | "optional" | "none";
 }
 
 /** `refused` and `trimmed` say why the messages could not be read. */
@@ -47,11 +48,16 @@ const retains = ({ retainedOffset }: Head, offset: string): boolean => distance(
 /** Decides what to read. If a mirror in doubt is about to build on the messages, any size is read at any `depth`. */
 function planComparison(anchor: Anchor, head: Head, depth: Depth, inDoubt: boolean): Comparison {
   const { offset: to, digest } = anchor;
+  const afterSnapshot = digest !== undefined;
   const trail = anchor.trail.filter(([start]) => retains(head, start));
   const from = trail[0]?.[0] ?? startOfUpdates(anchor, head);
+  const messages = { from, to, trail, afterSnapshot };
+  if (!inDoubt && trail.length === 0) return { ...messages, need: "none" };
+
+  const size = distance(from, to);
   const buildsOnDoubt = inDoubt && head.offset !== to;
-  const affordable = depth === "thorough" || buildsOnDoubt || distance(from, to) <= cheapBytes;
-  return { from, to, trail, afterSnapshot: digest !== undefined, due: affordable && (inDoubt || trail.length > 0) };
+  if (depth === "thorough" || buildsOnDoubt || size <= cheapBytes) return { ...messages, need: "required" };
+  return { ...messages, need: depth === "careful" && size <= carefulBytes ? "optional" : "none" };
 }
 
 /** Returns the offset of the anchor's snapshot, or else the stream's first. Its incarnation may not be the anchor's. */
@@ -61,11 +67,19 @@ function startOfUpdates({ offset, digest, bytes }: Anchor, { retainedOffset, sna
   return rewind(offset, Math.max(bytes, 0));
 }
 
-/** Returns the outcome, if the stream's snapshot decides it without a read. */
-function compareSnapshots({ offset, digest }: Anchor, head: Head): Outcome | undefined {
+/** Returns the outcome, if the stream's HEAD decides it without a read. */
+function compareHead({ offset, digest, trail }: Anchor, head: Head): Outcome | undefined {
   if (digest !== undefined && head.snapshotDigest === undefined) return "different";
   if (digest === head.snapshotDigest && head.snapshotOffset === offset) return "same"; // the digest covers all messages
+  // A trim ends between two appends, and each append consists of whole messages.
+  if (head.retainedOffset !== undefined && splitsMessage(trail, offset, head.retainedOffset)) return "different";
   return undefined;
+}
+
+/** Reports whether checking the anchor takes a read that is too large for the depth `careful`. */
+export function exceedsCareful(anchor: Anchor, head: Head): boolean {
+  if (compareHead(anchor, head) !== undefined) return false;
+  return anchor.trail.some(([start]) => retains(head, start) && distance(start, anchor.offset) > carefulBytes);
 }
 
 /** Compares mirrors with one stream. It makes a mirror stale if they differ, and throws if a request fails. */
@@ -94,7 +108,7 @@ export class Verifier {
     const endDoubt = anchor === mirror.unverified ? mirror.verifying() : undefined;
     const inDoubt = endDoubt !== undefined;
     const comparison = planComparison(anchor, head, depth, inDoubt);
-    const outcome = compareSnapshots(anchor, head) ?? (await this.#compareMessages(mirror, comparison));
+    const outcome = compareHead(anchor, head) ?? (await this.#compareMessages(mirror, comparison));
     switch (outcome) {
       case "same":
         break;
@@ -104,7 +118,7 @@ export class Verifier {
       case "skipped":
         return head;
       case "refused":
-        if (!inDoubt) return head;
+        if (!inDoubt || comparison.need !== "required") return head;
         await this.checkWhole(mirror);
         break;
       case "trimmed": {
@@ -113,7 +127,7 @@ export class Verifier {
         const trimmedMeanwhile = retains(head, comparison.from) && !retains(later, comparison.from);
         // The messages after the trim can still be compared.
         if (trimmedMeanwhile && !replaced) return this.#checkAnchor(mirror, anchor, later, depth);
-        mirror.stale = true;
+        if (replaced || comparison.need === "required") mirror.stale = true;
         return head;
       }
     }
@@ -122,8 +136,8 @@ export class Verifier {
   }
 
   /** Reads and compares the messages. A mirror without a trail gets one from them. */
-  async #compareMessages(mirror: Mirror, { from, to, trail, due, afterSnapshot }: Comparison): Promise<Outcome> {
-    if (!due) return "skipped";
+  async #compareMessages(mirror: Mirror, { from, to, trail, need, afterSnapshot }: Comparison): Promise<Outcome> {
+    if (need === "none") return "skipped";
     if (afterSnapshot && from === to) return "different"; // the mirror ends at a snapshot that the stream does not show
     const messages = await this.#read(from, to, trail);
     if (messages === "refused" || messages === "trimmed") return messages;
