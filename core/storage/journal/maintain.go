@@ -196,7 +196,8 @@ func (j *Journal) createSpare(shard int, least int64, small *segment, expected f
 	}
 	if full != nil {
 		capacity = need + j.options.ReserveBytes
-	} else if j.options.Phase > 0 && j.writers[shard].Segment() <= j.firstSegments && j.checkSpace(2*capacity) == nil {
+	} else if w := j.writers[shard]; j.options.Phase > 0 && !w.phased && w.Segment() <= j.firstSegments && j.checkSpace(2*capacity) == nil {
+		w.phased = true
 		capacity = max(int64(padded(int(float64(capacity)*max(1-j.options.Phase, minShare)))), need)
 	}
 	s, err := j.createSegment(shard, capacity, expected)

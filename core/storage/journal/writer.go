@@ -27,6 +27,10 @@ type Writer struct {
 	frames  uint64 // done so far, successful or not
 	space   writerSpace
 
+	// phased means that Options.Phase has reduced a spare. Segment cannot tell, because a writer
+	// asks for its next spare before it publishes its new segment. Owned by Journal.maintain.
+	phased bool
+
 	// Owned by the leader.
 	current   *segment
 	offset    int64
